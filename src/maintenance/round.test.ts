@@ -256,27 +256,24 @@ describe.concurrent('a round with an unexpected result', () => {
     played.onMove = onMove;
     const result = await runRound(played.round({ pace: { leaderMs: 10 } }));
     expect(result).toMatchObject({ outcome: 'failed', failure: { code: 'surprise' } });
+    expect(result.failure?.message).toMatch(/m\d should lead, but after [\d.]+ s m1 leads/);
     expect(defragsOf(played)).not.toContain('defrag 1a');
   });
 
-  test('reports a third member that leads instead', async () => {
-    const played = playedCluster(5);
-    played.onMove = async (to) => played.lead(to === '2a' ? '3a' : '2a');
-    expect((await runRound(played.round({ pace: { leaderMs: 10 } }))).failure?.message).toMatch(
-      /m\d should lead, but after [\d.]+ s m\d leads/,
-    );
-  });
-
-  test('plans again if another process moved the leadership first', async () => {
+  test.each([
+    ['first', new WardenError('refused', 'm1 does not lead')],
+    ['at the same time', new WardenError('timeout', 'm1 did not hand over')],
+    ['right afterwards', undefined],
+  ])('plans again if another process moves the leadership to a third member %s', async (_, answer) => {
     const played = playedCluster();
     played.onMove = async (to) => {
       played.onMove = undefined;
       played.lead(to === '2a' ? '3a' : '2a');
-      throw new WardenError('refused', 'm1 does not lead');
+      if (answer !== undefined) throw answer;
     };
     const result = await runRound(played.round({ pace: { leaderMs: 10 } }));
     expect(result.outcome).toBe('done');
-    expect(defragsOf(played)).toHaveLength(3);
+    expect(result.actions.map(({ action }) => action)).toEqual(['defrag', 'defrag', 'defrag']);
   });
 
   test('plans again if the member has just become the leader', async () => {

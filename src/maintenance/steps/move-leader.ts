@@ -7,7 +7,7 @@ import { memberOf, nameOf, surprise, withMember, type StepOutcome, type StepSett
 
 const HINT = 'the leader was not defragmented; look for an overloaded or separated member, and try again';
 
-/** @throws WardenError `surprise` when the wanted member does not become the leader */
+/** @throws WardenError `surprise` when no other member becomes the leader */
 export async function moveLeader(
   action: Extract<Action, { kind: 'move-leader' }>,
   state: ClusterState,
@@ -19,7 +19,6 @@ export async function moveLeader(
   const started = performance.now();
   events.progress({ step: 'move-leader', subject: to.name, message: `moving leadership from ${from.name} to ${to.name}` });
   crashPoint('before-move-leader');
-  /** An election, or another process, was faster. Then any other leader will do, and the next plan decides. */
   let hadLeft = false;
   const moved = await handOverLeadership({
     ask: () =>
@@ -28,13 +27,16 @@ export async function moveLeader(
         throw error;
       }),
     look: () => setting.look(signal),
-    whyNot: ({ state }) => whyNotLed((leader) => leader === to.id || (hadLeft && leader !== from.id), state),
+    whyNot: ({ state }) => whyNotLeft(from.id, state),
     patienceMs: pace.leaderMs,
     pollMs: Math.min(100, pace.pollMs),
     signal,
   });
   if ('reason' in moved) throw surprise(`${to.name} should lead, but ${moved.reason}`, HINT);
-  if (hadLeft) return { stale: `${from.name} no longer led when it should hand over to ${to.name}`, elsewhere: true };
+  // An election was faster, or another process: etcd drops a transfer when it is asked for one to another member (raft.go,
+  // MsgTransferLeader). Any other leader will do, and the next plan decides.
+  if (hadLeft || !moved.view.state.members.some(({ leader }) => leader === to.id))
+    return { stale: `${from.name} no longer leads, but not because it handed over to ${to.name}`, elsewhere: true };
   crashPoint('after-move-leader');
   const tookMs = Math.round(performance.now() - started);
   events.logger.info({ from: from.name, to: to.name, tookMs }, 'leadership moved');
@@ -43,11 +45,11 @@ export async function moveLeader(
 }
 
 /** Every voter that answers must be in the same term, and take part in the quorum. */
-function whyNotLed(isWanted: (leader: string) => boolean, state: ClusterState): string | undefined {
+function whyNotLeft(old: string, state: ClusterState): string | undefined {
   const voters = state.members.filter((member) => member.voter && member.reachable);
   const [only = '', ...others] = new Set(voters.map(({ leader }) => leader));
   if (only === '' || others.length > 0) return 'the members name different leaders';
-  if (!isWanted(only)) return `${nameOf(state, only)} leads`;
+  if (only === old) return `${nameOf(state, only)} leads`;
   const terms = new Set(voters.map(({ raftTerm }) => raftTerm));
   return terms.size === 1 && voters.every(({ readMs }) => readMs !== undefined)
     ? undefined
