@@ -1,5 +1,5 @@
 import { get } from 'node:http';
-import { startProcess, until, type Running } from './processes.ts';
+import { freeze, startProcess, until, type Running } from './processes.ts';
 import { connect, type Rpc, type TlsFiles, type TokenSource } from './rpc.ts';
 import { integer, messages, text, type Message } from './wire.ts';
 
@@ -127,7 +127,9 @@ export function startMember(settings: MemberSettings): Member {
       process = start();
       if (wait) await this.waitHealthy();
     },
-    pause: () => process.kill('SIGSTOP'),
+    pause() {
+      if (process.result() === undefined) freeze(process.pid);
+    },
     resume: () => process.kill('SIGCONT'),
     async waitHealthy(timeoutMs = 60_000) {
       let answer = 'no answer';

@@ -77,6 +77,24 @@ export async function run(
   return stdout;
 }
 
+/** Returns when every thread stands still. On a busy machine, some run on for a while after the signal, and could still answer. */
+export function freeze(pid: number): void {
+  process.kill(pid, 'SIGSTOP');
+  const runs = (thread: string): boolean => {
+    try {
+      // proc_pid_stat(5): the state follows the name.
+      return !/\) [TtZX] /.test(readFileSync(`/proc/${pid}/task/${thread}/stat`, 'utf8'));
+    } catch {
+      // It has ended meanwhile.
+      return false;
+    }
+  };
+  for (let waitedMs = 0; readdirSync(`/proc/${pid}/task`).some(runs); waitedMs++) {
+    if (waitedMs > 30_000) throw new Error(`process ${pid} does not stop`);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1);
+  }
+}
+
 /** The command line of each process of this machine that contains the text. */
 export function processesWith(text: string): string[] {
   return readdirSync('/proc')
