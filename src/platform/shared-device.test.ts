@@ -16,6 +16,11 @@ describe('a device shared with etcd', () => {
     );
   });
 
+  test('comes with the flag and the option that limit the speed, unless there is a limit', async () => {
+    expect(await sharedDeviceWarning(tmpdir(), tmpdir(), { endpoints: [] })).toMatch(/--max-rate.*backup\.maxRate/);
+    expect(await sharedDeviceWarning(tmpdir(), tmpdir(), { endpoints: [] }, 1_000_000)).toMatch(/Use another disk$/);
+  });
+
   test('is seen where etcd has its data directory from a variable, as packages start it', async () => {
     // A process of that name, whose environment names a folder on this device, and a port that no real etcd beside the test has.
     const url = 'http://127.0.0.1:1';

@@ -15,7 +15,7 @@ export async function sharedDeviceWarning(
   const dataDir = await dataDirBeside(folder, configured, wanted);
   return dataDir === undefined
     ? undefined
-    : `${folder} is on the same device as etcd's data directory ${dataDir}: writing backups there can delay etcd's own fsync. Use another disk${maxRate > 0 ? '' : ', or set backup.maxRate'}`;
+    : `${folder} is on the same device as etcd's data directory ${dataDir}: writing backups there can delay etcd's own fsync. Use another disk${maxRate > 0 ? '' : ', or limit the speed with --max-rate (backup.maxRate in the configuration)'}`;
 }
 
 /**

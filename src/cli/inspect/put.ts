@@ -213,7 +213,7 @@ function planText({ plan: { changes, same }, from, clusterId, warnings }: Result
       changes.map((change) => rowOf(change)),
     ),
     labelled('warning', warnings),
-    `from ${from} to cluster ${clusterId}: ${added} added, ${changes.length - added} changed, ${same} the same`,
+    `from ${from} to cluster ${clusterId}: ${added} to add, ${changes.length - added} to change, ${same} the same`,
     changes.length > 1 && 'up to 100 keys and 1 MiB are one atomic change',
   ];
 }

@@ -1,5 +1,6 @@
 /** What could give lost data back, as text and JSON. */
 import { formatDurationShort } from '../../config/units.ts';
+import { USUAL_DATA_DIR } from '../../platform/places-in-use.ts';
 import { command } from '../../quote.ts';
 import { lookAtDataDir } from '../../restore/from-data/look.ts';
 import { hostOf } from '../../restore/plan/shell.ts';
@@ -50,9 +51,9 @@ export function sourcesText(
         '',
       ],
     hasDisks && [
-      'Disks on other machines are not in this table. On each of them, also while etcd runs, this command prints an option `--survivor ...`. Add it to the command of this plan:',
+      'Disks on other machines are not in this table. On each of them, also while etcd runs, this command prints an option `--survivor ...`. Add it to the command of this plan. Change the data directory if that etcd uses another one:',
       '',
-      verbatim(`    ${command('etcd-warden', 'restore', '--from-data-dir', '/var/lib/etcd', '--preview')}`),
+      verbatim(`    ${command('etcd-warden', 'restore', '--from-data-dir', USUAL_DATA_DIR, '--preview')}`),
       '',
     ],
   ];
@@ -61,7 +62,7 @@ export function sourcesText(
 /** The plan for a disk is made on its machine, which alone knows whether an etcd uses it. */
 export function planElsewhere(judged: JudgedSources, source: DataSource, warden: (...words: readonly string[]) => string): Answer {
   const { kind, name, place, host } = source;
-  const dataDir = kind === 'disk' ? place : '/var/lib/etcd';
+  const dataDir = kind === 'disk' ? place : USUAL_DATA_DIR;
   const machine = host ?? (kind === 'member' ? hostOf(place) : name);
   const steps: Step[] = [
     ...(kind === 'member'

@@ -11,6 +11,7 @@ import { compareHashes } from '../../etcd/hashes.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Member } from '../../etcd/types.ts';
 import { moveData } from '../../local-data/data-dir.ts';
+import { USUAL_DATA_DIR } from '../../platform/places-in-use.ts';
 import { command } from '../../quote.ts';
 import { addMember, promoteMember, removeMember } from '../change.ts';
 import { handOver } from '../handover.ts';
@@ -109,7 +110,7 @@ async function stop(step: Extract<Step, { kind: 'stop' }>, name: string, run: St
         '',
         '  systemctl stop etcd',
         '  mv /etc/kubernetes/manifests/etcd.yaml /etc/kubernetes/     # a static pod',
-        `  ${moveDataCommand(place?.dataDir ?? '/var/lib/etcd')}`,
+        `  ${moveDataCommand(place?.dataDir ?? USUAL_DATA_DIR)}`,
       ].join('\n'),
     );
     return untilChanged(step, name, run, ({ data }) => {

@@ -360,7 +360,7 @@ describe('get --put and --put-prefix', () => {
     expect(no.stderr).toMatch(/\/app\/a +changed +6 B +\d+ +3 B +\d+ +spoilt -> one/);
     expect(no.stderr).toMatch(/\/app\/b +added/);
     expect(no.stderr).not.toContain('\u001b');
-    expect(no.stderr).toMatch(/1 added, 1 changed,\s1 the same/);
+    expect(no.stderr).toMatch(/1\sto\sadd,\s1\sto\schange,\s1\sthe\ssame/);
     const dry = await warden([...words, '--dry-run']);
     expect([dry.code, dry.stdout.includes('spoilt -> one')]).toEqual([0, true]);
     const unconfirmed = await warden(words);
