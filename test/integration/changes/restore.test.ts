@@ -166,7 +166,7 @@ test('a deleted prefix comes back with its last values, before and after the nex
   const none = await restore('latest', 'orders/', '--revision', String(wanted + 1n));
   expect(none).toMatchObject({ code: 10, stderr: expect.stringContaining(hint) });
   const shown = await restore('latest', 'orders/', '--revision', String(wanted));
-  expect(shown.stdout).toContain('2 added, 0 changed');
+  expect(shown.stdout).toContain('2 to add, 0 to change');
   expect(shown.stdout).toMatch(/orders\/2 .* new/);
 });
 
