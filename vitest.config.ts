@@ -14,6 +14,11 @@ const SEEDS = ['test/support/seeds.ts'];
 const PROGRAMS = ['test/support/named-programs.ts'];
 /** With room for garbage from the start, V8 collects it rarely. Helper threads would only take the cores of other files. */
 const ROOMY_HEAP = ['--min-semi-space-size=16', '--initial-old-space-size=256', '--single-threaded-gc'];
+/**
+ * Each start of a program copies the page tables of the test's process, and each fresh page costs a fault. So glibc asks for large pages, and keeps
+ * those of freed buffers.
+ */
+const FEW_PAGES = 'glibc.malloc.hugetlb=1:glibc.malloc.mmap_threshold=33554432:glibc.malloc.trim_threshold=268435456';
 
 export default defineConfig({
   test: {
@@ -44,6 +49,7 @@ export default defineConfig({
           // As for units: most of the time of a short file went into loading and compiling the same modules again.
           isolate: false,
           execArgv: ROOMY_HEAP,
+          env: { GLIBC_TUNABLES: FEW_PAGES },
           // Ten times what the slowest takes: two cores that others use as well may be as slow.
           testTimeout: 300_000,
           hookTimeout: 300_000,

@@ -104,8 +104,8 @@ export interface Cluster extends AsyncDisposable {
 
 /** Flags for tests whose leader must change only when it is asked to: a busy machine can hold up its heartbeats for a second. */
 export const LASTING_LEADER: readonly string[] = ['--election-timeout=5000'];
-/** Half a second less for each start. */
-const QUICK_ELECTION: readonly string[] = ['--heartbeat-interval=20', '--election-timeout=200'];
+/** Half a second less for each start. Shorter heartbeats keep an idle member busy. */
+const QUICK_ELECTION: readonly string[] = ['--heartbeat-interval=50', '--election-timeout=250'];
 const ROOT = { user: 'root', password: 'root' };
 /** Simple tokens live for five minutes. */
 const TOKEN_AGE_MS = 60_000;

@@ -1,5 +1,6 @@
 import { get } from 'node:http';
-import { freeze, startProcess, until, type Running } from './processes.ts';
+import { env } from 'node:process';
+import { freeze, IN_TEST, startProcess, until, type Running } from './processes.ts';
 import { connect, type Rpc, type TlsFiles, type TokenSource } from './rpc.ts';
 import { integer, messages, text, type Message } from './wire.ts';
 
@@ -66,6 +67,9 @@ export interface MemberSettings {
 /** Members may be added, promoted and removed at once; else etcd wants all of them connected for five seconds (server.go, mayAddMember). */
 export const ANY_TIME = '--strict-reconfig-check=false';
 
+/** In tests, many members share two cores. Threads that look for work would take a third of the time of an idle member. */
+const ONE_THREAD = IN_TEST ? { GOMAXPROCS: '1' } : {};
+
 /** Starts the process and returns at once. */
 export function startMember(settings: MemberSettings): Member {
   const { name, endpoint, peer, listen, metrics, dataDir } = settings;
@@ -74,7 +78,7 @@ export function startMember(settings: MemberSettings): Member {
   let rpc: { token: TokenSource | undefined; rpc: Rpc } | undefined;
 
   function start(): Running {
-    return startProcess(settings.program, [
+    const args = [
       `--name=${name}`,
       `--data-dir=${dataDir}`,
       `--listen-client-urls=${listen.client}`,
@@ -84,7 +88,8 @@ export function startMember(settings: MemberSettings): Member {
       `--listen-metrics-urls=${metrics}`,
       '--logger=zap',
       ...flags,
-    ]);
+    ];
+    return startProcess(settings.program, args, { env: { ...env, ...ONE_THREAD } });
   }
 
   function currentRpc(): Rpc {

@@ -9,6 +9,11 @@ export { freePorts } from './ports.ts';
 /** How much of a program's output is kept for messages of failed tests. */
 const KEPT_OUTPUT_BYTES = 256 * 1024;
 
+/** Benchmarks and the demo use these helpers too, and leave their programs as they are. */
+export const IN_TEST = process.env['VITEST'] !== undefined;
+/** Spares Helm, kubectl, promtool and the other programs in Go a quarter of their time. */
+const RARE_COLLECTIONS = IN_TEST ? { GOGC: '400' } : {};
+
 export interface Running {
   readonly pid: number;
   /** Resolves when the process is gone. */
@@ -24,7 +29,11 @@ export interface Running {
 
 /** Starts a server of the tests; it dies with the test process. */
 export function startProcess(command: string, args: readonly string[], options: SpawnOptions = {}): Running {
-  const child = spawn(command, args, { ...options, stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(command, args, {
+    ...options,
+    env: { ...RARE_COLLECTIONS, ...(options.env ?? process.env) },
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
   guardProcess(child);
   let kept = '';
   let result: { code: number | null; signal: NodeJS.Signals | null } | undefined;
@@ -59,7 +68,7 @@ export async function run(
   options: { env?: NodeJS.ProcessEnv; cwd?: string; input?: string | Buffer; timeoutMs?: number } = {},
 ): Promise<string> {
   const child = spawn(command, args, {
-    env: options.env,
+    env: { ...RARE_COLLECTIONS, ...(options.env ?? process.env) },
     cwd: options.cwd,
     stdio: ['pipe', 'pipe', 'pipe'],
     timeout: options.timeoutMs ?? 120_000,
@@ -110,15 +119,21 @@ export function processesWith(text: string): string[] {
     });
 }
 
-/** Polls until the condition holds, and fails with the given words when it does not in time: by far more than it takes, since machines may be busy. */
+/**
+ * Polls until the condition holds, and fails with the given words when it does not in time: by far more than it takes, since machines may be busy.
+ * Without `everyMs`, a condition that asks a server is tried less often as time passes: the answers would slow down what it waits for.
+ */
 export async function until(
   condition: () => boolean | Promise<boolean>,
   failure: string | (() => string),
-  { timeoutMs = 60_000, everyMs = 25 }: { timeoutMs?: number; everyMs?: number } = {},
+  { timeoutMs = 60_000, everyMs }: { timeoutMs?: number; everyMs?: number } = {},
 ): Promise<void> {
-  const deadline = performance.now() + timeoutMs;
-  while (!(await condition())) {
-    if (performance.now() > deadline) throw new Error(`${typeof failure === 'string' ? failure : failure()} (waited ${timeoutMs} ms)`);
-    await delay(everyMs);
+  const started = performance.now();
+  for (;;) {
+    const answer = condition();
+    if (await answer) return;
+    const waitedMs = performance.now() - started;
+    if (waitedMs > timeoutMs) throw new Error(`${typeof failure === 'string' ? failure : failure()} (waited ${timeoutMs} ms)`);
+    await delay(everyMs ?? (answer instanceof Promise ? Math.min(25 + waitedMs / 8, 250) : 25));
   }
 }

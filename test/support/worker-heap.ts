@@ -6,5 +6,6 @@ import { vi } from 'vitest';
 
 vi.mock(import('../../src/archive/free-memory.ts'), () => ({ collectGarbage: () => undefined, createSweeper: () => () => undefined }));
 
-// Jobs that a test starts from this process would inherit its flags, and no longer have the product's limits.
+// Jobs that a test starts from this process would inherit its settings, and no longer have the product's limits.
+delete process.env['GLIBC_TUNABLES'];
 process.execArgv = process.execArgv.filter((flag) => !/^--(?:min-semi|initial-old)-space-size=/.test(flag));
