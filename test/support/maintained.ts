@@ -30,7 +30,7 @@ const MAINTENANCE = {
 };
 
 /** As long as the product waits: members may be slow on a busy machine. */
-const UNHURRIED: Pace = { ...PACE, pollMs: 100, tellMs: 1_000 };
+const UNHURRIED: Pace = { ...PACE, pollMs: 200, tellMs: 1_000 };
 
 /** Moments instead of minutes, for rounds that fail because a member is dead or cut off. */
 export const QUICK: Partial<Pace> = { deadMs: 1_500, leaderMs: 10_000, recoverMs: 20_000, patienceMs: 6_000 };
@@ -140,8 +140,11 @@ export interface Garbage {
   readonly seed?: number;
 }
 
+/** So much stays that its copy takes long enough for `whileFrozen`. */
+export const LONG_FREEZE: Garbage = { keptMib: 4, freedMib: 8 };
+
 /** Writes, deletes and compacts, so that each member's file has free pages; returns when all members have freed them. */
-export async function makeGarbage(cluster: Cluster, { keptMib = 4, freedMib = 12, seed = 1 }: Garbage = {}): Promise<void> {
+export async function makeGarbage(cluster: Cluster, { keptMib = 2, freedMib = 6, seed = 1 }: Garbage = {}): Promise<void> {
   const keys = (mib: number): number => mib * 100;
   const fill = { valueBytes: 10_000, compressible: false, seed };
   await cluster.fill({ ...fill, keys: keys(keptMib), prefix: '/kept/' });

@@ -79,7 +79,7 @@ async function main(words: readonly string[]): Promise<void> {
 async function perform(options: Options, folder: string, signal: AbortSignal, releasers: (() => Promise<void>)[]): Promise<void> {
   title('A cluster to look after');
   const { cluster, ...servers } = await prepare(options, releasers);
-  const writer = cluster.writer({ perSecond: 200 });
+  const writer = cluster.writer({ perSecond: 50 });
   releasers.push(() => writer.stop().then(() => undefined));
   const config = await writeConfig(folder, cluster, servers);
 

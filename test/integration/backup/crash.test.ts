@@ -27,7 +27,7 @@ let bucket = 0;
 beforeAll(async () => {
   cluster = await startCluster({ minor: '3.6', members: 1 });
   // Values that do not compress, so that the data object is larger than one part of a multipart upload.
-  await cluster.fill({ keys: 3200, valueBytes: 6000, seed: 3, compressible: false });
+  await cluster.fill({ keys: 1600, valueBytes: 6000, seed: 3, compressible: false });
   gateway = await startGateway();
 });
 afterAll(async () => {

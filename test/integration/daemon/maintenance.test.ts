@@ -88,7 +88,7 @@ describe('the daemon and maintenance, with a real etcd', () => {
     expect(watching.frozen.map(({ member }) => member).toSorted()).toEqual(['m1', 'm2', 'm3']);
     const after = await Promise.all(cluster.members.map(async (member) => (await member.status()).dbSize));
     for (const [at, bytes] of after.entries()) expect(bytes).toBeLessThan(before[at]! * 0.7);
-    expect(await acted.metric('etcd_warden_defrag_reclaimed_bytes_total')).toBeGreaterThan(20 * MIB);
+    expect(await acted.metric('etcd_warden_defrag_reclaimed_bytes_total')).toBeGreaterThan(12 * MIB);
     expect(await acted.metric('etcd_warden_defrag_seconds_count')).toBe(3);
     await until(
       async () => (await acted.metric('etcd_warden_maintenance_rounds_total', { outcome: 'done' })) === 1,

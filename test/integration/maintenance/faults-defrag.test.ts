@@ -11,6 +11,7 @@ import {
   expectHealthy,
   expectOutcome,
   forget,
+  LONG_FREEZE,
   maintained,
   makeGarbage,
   QUICK,
@@ -63,7 +64,7 @@ describe('three members of 3.6', () => {
   afterAll(() => cluster?.stop());
   beforeEach(async () => {
     await forget(cluster);
-    await makeGarbage(cluster, { seed: ++seed });
+    await makeGarbage(cluster, { ...LONG_FREEZE, seed: ++seed });
     watching = watchDefrags(cluster);
     subject = maintained({ folder, cluster, pace: QUICK });
   });
@@ -192,7 +193,7 @@ test.each(minorsUnderTest())(
   'H4 and H9: etcd %s killed while it is frozen comes back whole, and the next round ends well',
   async (minor) => {
     await using cluster = await startCluster({ minor, members: 3, proxies: true });
-    await makeGarbage(cluster);
+    await makeGarbage(cluster, LONG_FREEZE);
     const watching = watchDefrags(cluster);
     const subject = maintained({ folder, cluster, pace: QUICK });
     const killed = killedWhileFrozen(await cluster.followers());

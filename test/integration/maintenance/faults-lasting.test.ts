@@ -12,6 +12,7 @@ import {
   expectHealthy,
   expectOutcome,
   forget,
+  LONG_FREEZE,
   maintained,
   makeGarbage,
   ROUTINE,
@@ -55,7 +56,7 @@ describe('three members', () => {
   afterAll(() => cluster?.stop());
   beforeEach(async () => {
     await forget(cluster);
-    await makeGarbage(cluster, { seed: ++seed });
+    await makeGarbage(cluster, { ...LONG_FREEZE, seed: ++seed });
   });
 
   test('H2 and H3: an answer to Defragment that never comes is an alarm and nothing else: sent once, nobody else is touched, and the member is seen to be back', async () => {
@@ -143,7 +144,7 @@ describe('three members', () => {
 
 test('H25: a single member that is frozen for longer than the lease is waited for, asked once, and well afterwards', async () => {
   await using cluster = await startCluster({ minor: '3.5', proxies: true });
-  await makeGarbage(cluster);
+  await makeGarbage(cluster, LONG_FREEZE);
   const watching = watchDefrags(cluster);
   const [member] = cluster.members;
   const freeze = whileFrozen(member!, async () => {

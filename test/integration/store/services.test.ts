@@ -19,7 +19,7 @@ beforeAll(async () => {
   folder = temporaryFolder('services');
   [cluster, gateway] = await Promise.all([startCluster({ minor: '3.6' }), startGateway({ versioning: true, virtualDomain: DOMAIN })]);
   // Above 8 MiB, so that it goes up in parts.
-  await cluster.fill({ keys: 1200, valueBytes: 10_000, prefix: '/data/', compressible: false });
+  await cluster.fill({ keys: 900, valueBytes: 10_000, prefix: '/data/', compressible: false });
   await cluster.etcdctl(['put', '/app/settings', 'as it was']);
 });
 afterAll(async () => {

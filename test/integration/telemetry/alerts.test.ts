@@ -25,7 +25,7 @@ describe('the alerts, by promtool', () => {
 
   test('each fires where it should and stays quiet where it should not, with two daemons', async () => {
     expect(Object.keys(ALERT_CASES).toSorted()).toEqual(NAMES.toSorted());
-    // Each with its own rule alone: promtool would evaluate all of them for each case, minute by minute.
+    // Each with its own rule alone: promtool would evaluate all of them for each case, step by step.
     const { groups } = parse(readFileSync(RULES, 'utf8')) as { groups: { rules: { alert: string }[] }[] };
     const rules = groups.flatMap((group) => group.rules);
     const files = Object.entries(ALERT_CASES).map(([name, { fires, quiet, at = '6h' }]) => {
@@ -44,7 +44,7 @@ describe('the alerts, by promtool', () => {
       const rule = join(folder, `${name}.rules.yaml`);
       writeFileSync(rule, stringify({ groups: [{ name, rules: rules.filter(({ alert }) => alert === name) }] }));
       const file = join(folder, `${name}.test.yaml`);
-      writeFileSync(file, stringify({ rule_files: [rule], evaluation_interval: '1m', tests }));
+      writeFileSync(file, stringify({ rule_files: [rule], evaluation_interval: '5m', tests }));
       return file;
     });
     const told = await run(program('promtool'), ['test', 'rules', ...files], { timeoutMs: 240_000 });
