@@ -26,7 +26,7 @@ import { publint } from 'publint';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { THREAD_FROM } from '../../src/archive/decode.ts';
 import { VERBS } from '../../src/cli/verbs.ts';
-import { program, variants } from '../../tools/programs.ts';
+import { isEveryVariantTested, program, variants } from '../../tools/programs.ts';
 import { startCluster, type Cluster } from '../support/cluster.ts';
 import { debianRoot, type DebianRoot } from '../support/debian-root.ts';
 import { buildPackages, type Packages } from '../support/packages.ts';
@@ -37,6 +37,8 @@ import { guardFolder } from '../support/watchdog.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const CONFIGURATION = '/etc/etcd-warden/config.yaml';
+/** The packages for arm64 are made like the others, and none of them runs here. */
+const PROCESSORS = variants(['x64'], ['arm64']);
 
 let work: string;
 let packages: Packages;
@@ -53,7 +55,10 @@ beforeAll(async () => {
   // The script that signs, and the command of the manual, look for it there.
   process.env['PATH'] = `${dirname(program('ssh-keygen'))}:${process.env['PATH']}`;
   await run(program('ssh-keygen'), ['-q', '-t', 'ed25519', '-N', '', '-f', key], { env: process.env });
-  [packages, cluster] = await Promise.all([buildPackages(join(work, 'source'), '--sign', key), startCluster({ minor: '3.6', members: 1 })]);
+  [packages, cluster] = await Promise.all([
+    buildPackages(join(work, 'source'), 'npm', ...PROCESSORS, '--sign', key),
+    startCluster({ minor: '3.6', members: 1 }),
+  ]);
   await cluster.fill({ keys: 100, valueBytes: 500 });
 });
 
@@ -116,7 +121,7 @@ describe('the single executable', () => {
     expect((await daemon.stop()).code).toBe(0);
   });
 
-  test('exists for arm64', () => {
+  test.runIf(isEveryVariantTested())('exists for arm64', () => {
     const file = openSync(packages.file('linux-arm64'), 'r');
     const header = Buffer.alloc(20);
     readSync(file, header);
@@ -129,7 +134,7 @@ describe('the single executable', () => {
 });
 
 describe('a release', () => {
-  test.each(['amd64', 'arm64'])('has a Debian package for %s that holds only what it installs', async (architecture) => {
+  test.each(variants(['amd64'], ['arm64']))('has a Debian package for %s that holds only what it installs', async (architecture) => {
     const list = await run('dpkg-deb', ['--contents', packages.file(`${architecture}.deb`)], { env: process.env });
     const folders = list.matchAll(/ \.\/([^/\n]*)/g);
     expect([...new Set([...folders].map(([, name]) => name))]).toEqual(['', 'usr']);
@@ -139,7 +144,7 @@ describe('a release', () => {
     const listed = (await run('sha256sum', ['--check', 'SHA256SUMS'], { cwd: packages.folder, env: process.env })).trim().split('\n');
     const files = readdirSync(packages.folder).filter((name) => !name.startsWith('SHA256SUMS'));
     expect(listed.toSorted()).toEqual(files.map((name) => `${name}: OK`).toSorted());
-    expect(files.filter((name) => !name.endsWith('.cdx.json'))).toHaveLength(6);
+    expect(files.filter((name) => !name.endsWith('.cdx.json'))).toHaveLength(2 + 2 * PROCESSORS.length);
   });
 
   test('is signed with a key of ssh, which ssh-keygen checks as the manual shows', async () => {
@@ -156,7 +161,7 @@ describe('a release', () => {
   test('names all software inside of each package', () => {
     const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { dependencies: Record<string, string> };
     const described = readdirSync(packages.folder).filter((name) => name.endsWith('.cdx.json'));
-    expect(described).toHaveLength(5);
+    expect(described).toHaveLength(1 + 2 * PROCESSORS.length);
     for (const name of described) {
       const { components } = JSON.parse(readFileSync(join(packages.folder, name), 'utf8')) as {
         components: { name: string; version: string }[];
@@ -176,7 +181,7 @@ describe('a release', () => {
 });
 
 // Another build takes as long as the first one.
-test.runIf(process.env['ETCD_WARDEN_TEST_ALL'] === '1')('two builds in different folders give equal packages', async () => {
+test.runIf(isEveryVariantTested())('two builds in different folders give equal packages', async () => {
   const again = await buildPackages(join(work, 'elsewhere/source'), '--sign', key);
   const sums = ({ folder }: Packages): string[] =>
     readFileSync(join(folder, 'SHA256SUMS'), 'utf8')

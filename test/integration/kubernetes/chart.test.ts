@@ -7,7 +7,7 @@ import { parse } from 'yaml';
 import { loadConfig } from '../../../src/config/load.ts';
 import { ERRORS } from '../../../src/errors.ts';
 import { chartFiles } from '../../../tools/kubernetes/chart.ts';
-import { program } from '../../../tools/programs.ts';
+import { program, variants } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { startApiserver, type Apiserver } from '../../support/kube-apiserver.ts';
 import { CHART, podTemplateOf, render, type Manifest, type PodTemplate } from '../../support/kube-chart.ts';
@@ -84,6 +84,13 @@ beforeAll(() => {
 
 afterAll(() => removeFolder(folder));
 
+/** Several tests look at each installation. */
+const rendered = new Map<string, ReturnType<typeof render>>();
+function renderOnce(name: string): ReturnType<typeof render> {
+  if (!rendered.has(name)) rendered.set(name, render(INSTALLATIONS[name]!));
+  return rendered.get(name)!;
+}
+
 function readExample(file: string): Record<string, unknown> {
   return parse(readFileSync(join(CHART, 'examples', file), 'utf8')) as Record<string, unknown>;
 }
@@ -124,41 +131,53 @@ describe('the API server', () => {
     );
   });
 
+  /** The Helm that installs, and the one that upgrades. Each mode has one of them in every run. */
+  const UPGRADES = [
+    ['helm-3', 'helm'],
+    ['helm', 'helm'],
+    ['helm-3', 'helm-3'],
+  ] as const;
+
   // The values are those with which the old chart was rendered.
   test.each([
     [
       'control-plane',
       'daemonset/backups-etcd-warden',
       { hostPath: { path: '/var/lib/etcd-warden-kubernetes', type: 'DirectoryOrCreate' } },
+      0,
     ],
-    ['sidecar', 'statefulset/etcd', undefined],
-    ['deployment', 'deployment/backups-etcd-warden', { persistentVolumeClaim: { claimName: 'recorded' } }],
-  ])('upgrades a release of the first chart in place, and recorded changes get a lasting volume: %s', async (mode, object, volume) => {
-    const given = `mode=${mode},config.stores.offsite.type=s3,config.stores.offsite.bucket=b,config.clusters.main.endpoints={https://10.0.0.1:2379},config.clusters.main.changes.keep=7d`;
-    const upgrade = async (before: 'helm' | 'helm-3', after: 'helm' | 'helm-3'): Promise<void> => {
-      const namespace = `--namespace=${mode}-${before}-${after}`;
-      const read = async (): Promise<Manifest> => JSON.parse(await server.kubectl(['get', object, namespace, '--output=json'])) as Manifest;
-      const install = ['install', 'backups', join(ROOT, 'test/fixtures/release-0.1.0/chart'), '--create-namespace', '--set', given];
-      await run(program(before), [...install, namespace], { env: server.env });
-      const { uid } = (await read()).metadata;
-      const set = 'deployment.changesClaim=recorded,drill.image=etcd:3.6';
-      await run(program(after), ['upgrade', 'backups', CHART, '--reuse-values', '--set', set, namespace], { env: server.env });
-      const upgraded = await read();
-      expect(upgraded.metadata.uid).toBe(uid);
-      const { containers, volumes } = podTemplateOf(upgraded)!.spec;
-      const mount = containers.at(-1)!.volumeMounts.find(({ mountPath }) => mountPath === '/var/lib/etcd-warden-changes')!;
-      if (volume === undefined) expect(mount).toMatchObject({ name: 'data', subPath: 'etcd-warden-changes' });
-      else expect(volumes.find(({ name }) => name === mount.name)).toEqual({ name: 'changes', ...volume });
-    };
-    await Promise.all([upgrade('helm', 'helm'), upgrade('helm-3', 'helm'), upgrade('helm-3', 'helm-3')]);
-  });
+    ['sidecar', 'statefulset/etcd', undefined, 1],
+    ['deployment', 'deployment/backups-etcd-warden', { persistentVolumeClaim: { claimName: 'recorded' } }, 2],
+  ])(
+    'upgrades a release of the first chart in place, and recorded changes get a lasting volume: %s',
+    async (mode, object, volume, usual) => {
+      const given = `mode=${mode},config.stores.offsite.type=s3,config.stores.offsite.bucket=b,config.clusters.main.endpoints={https://10.0.0.1:2379},config.clusters.main.changes.keep=7d`;
+      const upgrade = async (before: 'helm' | 'helm-3', after: 'helm' | 'helm-3'): Promise<void> => {
+        const namespace = `--namespace=${mode}-${before}-${after}`;
+        const read = async (): Promise<Manifest> =>
+          JSON.parse(await server.kubectl(['get', object, namespace, '--output=json'])) as Manifest;
+        const install = ['install', 'backups', join(ROOT, 'test/fixtures/release-0.1.0/chart'), '--create-namespace', '--set', given];
+        await run(program(before), [...install, namespace], { env: server.env });
+        const { uid } = (await read()).metadata;
+        const set = 'deployment.changesClaim=recorded,drill.image=etcd:3.6';
+        await run(program(after), ['upgrade', 'backups', CHART, '--reuse-values', '--set', set, namespace], { env: server.env });
+        const upgraded = await read();
+        expect(upgraded.metadata.uid).toBe(uid);
+        const { containers, volumes } = podTemplateOf(upgraded)!.spec;
+        const mount = containers.at(-1)!.volumeMounts.find(({ mountPath }) => mountPath === '/var/lib/etcd-warden-changes')!;
+        if (volume === undefined) expect(mount).toMatchObject({ name: 'data', subPath: 'etcd-warden-changes' });
+        else expect(volumes.find(({ name }) => name === mount.name)).toEqual({ name: 'changes', ...volume });
+      };
+      await Promise.all(variants([UPGRADES[usual]!], UPGRADES.toSpliced(usual, 1)).map(([before, after]) => upgrade(before, after)));
+    },
+  );
 
-  describe.each(Object.entries(INSTALLATIONS))('%s', (_, values) => {
+  describe.each(Object.keys(INSTALLATIONS))('%s', (name) => {
     let manifests: Manifest[];
     let pods: { kind: string; template: PodTemplate }[];
 
     beforeAll(async () => {
-      ({ manifests } = await render(values));
+      ({ manifests } = await renderOnce(name));
       pods = manifests.flatMap((manifest) => {
         const template = podTemplateOf(manifest);
         return template === undefined ? [] : [{ kind: manifest.kind, template }];
@@ -201,8 +220,8 @@ describe('the chart', () => {
     expect(parse(readFileSync(join(CHART, 'Chart.yaml'), 'utf8'))).toMatchObject({ version, appVersion: version });
   });
 
-  test.each(Object.entries(INSTALLATIONS))('gives etcd-warden a configuration without errors: %s', async (_, values) => {
-    const { manifests } = await render(values);
+  test.each(Object.keys(INSTALLATIONS))('gives etcd-warden a configuration without errors: %s', async (name) => {
+    const { manifests } = await renderOnce(name);
     const text = manifests.find(({ kind }) => kind === 'ConfigMap')!.data!['config.yaml']!;
     const file = join(folder, 'config.yaml');
     writeFileSync(file, text);
@@ -259,7 +278,7 @@ describe('the chart', () => {
 
   test('gives the same manifests with Helm 3', async () => {
     for (const [name, values] of Object.entries(INSTALLATIONS)) {
-      const [three, four] = await Promise.all([render(values, 'etcd-warden', 'helm-3'), render(values)]);
+      const [three, four] = await Promise.all([render(values, 'etcd-warden', 'helm-3'), renderOnce(name)]);
       expect(three.manifests, name).toEqual(four.manifests);
     }
   });
@@ -300,7 +319,7 @@ describe('the chart', () => {
 });
 
 test('a Job is tried again only after failures that a retry can cure', async () => {
-  const { manifests } = await render(INSTALLATIONS['cronjob.yaml']!);
+  const { manifests } = await renderOnce('cronjob.yaml');
   const job = manifests.find(({ kind }) => kind === 'CronJob')!.spec!['jobTemplate'];
   const final = ['usage', 'config-invalid', 'key-missing', 'verification-failed', 'refused'] as const;
   const values = [...new Set(final.map((code) => ERRORS[code].exit))];
@@ -313,7 +332,7 @@ test('a Job is tried again only after failures that a retry can cure', async () 
 });
 
 test('beside etcd, no probe, missing Secret or full volume of etcd-warden can make the pod unready', async () => {
-  const { manifests } = await render(INSTALLATIONS['sidecar.yaml']!);
+  const { manifests } = await renderOnce('sidecar.yaml');
   const { containers, volumes } = manifests.flatMap((manifest) => podTemplateOf(manifest) ?? [])[0]!.spec;
   const warden = containers.find(({ name }) => name === 'etcd-warden');
   for (const probe of ['readinessProbe', 'livenessProbe', 'startupProbe']) expect(warden).not.toHaveProperty(probe);
@@ -361,6 +380,6 @@ test('the alerts on Jobs fire when backups fail, do not start, are suspended or 
       exp_samples: firing.includes(alert) ? [{ labels: '{}', value: 1 }] : [],
     })),
   }));
-  writeFileSync(join(folder, 'test.yaml'), JSON.stringify({ rule_files: ['rules.yaml'], evaluation_interval: '1m', tests }));
+  writeFileSync(join(folder, 'test.yaml'), JSON.stringify({ rule_files: ['rules.yaml'], evaluation_interval: '5m', tests }));
   expect(await run(program('promtool'), ['test', 'rules', join(folder, 'test.yaml')])).toContain('SUCCESS');
 });

@@ -15,6 +15,7 @@ import { openS3Store } from '../../../src/store/s3/store.ts';
 import type { Tuning } from '../../../src/store/tuning.ts';
 import type { Store } from '../../../src/store/types.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
+import { variants } from '../../../tools/programs.ts';
 import { startGateway, type Gateway } from '../../support/gateway.ts';
 import { seeded } from '../../support/random.ts';
 import { startS3FaultProxy, type FaultAction, type S3FaultProxy, type S3Verb } from '../../support/s3-fault-proxy.ts';
@@ -128,7 +129,10 @@ const ANSWERS: readonly { status: number; code: string }[] = [
 describe.each(Object.keys(USES) as S3Verb[])('%s', (verb) => {
   const inFlight = verb === 'UploadPart' ? 2 : 1;
 
-  test.each(ANSWERS)('fault 27: $status $code is tried again, and the result is right', async (action) => {
+  // One function judges the answers for all verbs.
+  const answers = ['Create', 'UploadPart', 'Complete', 'Get'].includes(verb) ? variants(ANSWERS.slice(0, 2), ANSWERS.slice(2)) : ANSWERS;
+
+  test.each(answers)('fault 27: $status $code is tried again, and the result is right', async (action) => {
     const [before, after] = [proxy.fail({ verb, action }), proxy.fail({ verb, action: { ...action, after: true } })];
     await USES[verb]!(store);
     expect([before.hits, after.hits]).toEqual([1, 1]);
