@@ -47,6 +47,8 @@ async function bundleFrom(entryPoints: string[], more: Pick<BuildOptions, 'defin
     absWorkingDir: ROOT,
     entryPoints,
     bundle: true,
+    // The maps would otherwise tell where a linked node_modules lies, and differ from one build to the next.
+    preserveSymlinks: true,
     // esbuild splits only modules of this format.
     format: 'esm',
     splitting: true,
