@@ -22,6 +22,7 @@ import { say, title } from './say.ts';
 
 const USAGE = 'usage: npm run demo [-- [--s3] [--azure] [--keep] [--etcd 3.6]]';
 const KEYS = 4000;
+const WRITES_PER_SECOND = 50;
 const SETTINGS = '/shop/settings';
 /** Seconds first: an expression of six fields, which a demo and a test may use. */
 const SCHEDULE = '*/4 * * * * *';
@@ -79,7 +80,7 @@ async function main(words: readonly string[]): Promise<void> {
 async function perform(options: Options, folder: string, signal: AbortSignal, releasers: (() => Promise<void>)[]): Promise<void> {
   title('A cluster to look after');
   const { cluster, ...servers } = await prepare(options, releasers);
-  const writer = cluster.writer({ perSecond: 50 });
+  const writer = cluster.writer({ perSecond: WRITES_PER_SECOND });
   releasers.push(() => writer.stop().then(() => undefined));
   const config = await writeConfig(folder, cluster, servers);
 
@@ -101,7 +102,7 @@ async function perform(options: Options, folder: string, signal: AbortSignal, re
   say('the cluster has lost its leader and still got its backup');
 
   await show(['list'], config, signal);
-  await show(['verify', '--latest'], config, signal);
+  await show(['verify', 'latest'], config, signal);
   await lookInside(cluster, daemon, config, signal);
 
   if (options.keep) {
@@ -237,7 +238,7 @@ async function prepare(options: Options, releasers: (() => Promise<void>)[]): Pr
   releasers.push(() => cluster.stop());
   say(`three members of etcd ${etcd.version} on loopback: ${cluster.endpoints.join(' ')}`);
   await cluster.fill({ keys: KEYS, valueBytes: 2000, seed: 1, compressible: true });
-  say(`${KEYS} keys written, and about 200 more writes a second from now on`);
+  say(`${KEYS} keys written, and about ${WRITES_PER_SECOND} more writes a second from now on`);
   const gateway = options.s3 ? await startGateway() : undefined;
   if (gateway !== undefined) {
     releasers.push(() => gateway.stop());
