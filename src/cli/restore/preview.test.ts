@@ -76,7 +76,7 @@ describe('the text of a preview', () => {
   test('says why nothing was compared, and how to compare', () => {
     const failed: Preview = { ...previewed([]), compared: undefined, error: { code: 'unreachable', message: 'no member answers' } };
     expect(textOf(failed)).toMatch(
-      /Nothing could be compared, because no member answers\. Name the data directory .* --data-dir or, .* --endpoints\.$/,
+      /Nothing could be compared, because no member answers\. Name the data directory .* --data-dir\. If the cluster runs at another address, .* --endpoints\.$/,
     );
   });
 

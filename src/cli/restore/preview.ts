@@ -91,7 +91,7 @@ function headline({ ageMs, time, compared, error }: Preview): Text {
     // A hint can be a command, which no line break may cut.
     if (hint !== undefined)
       return [why, (width, edit) => render(verbatim(edit(`hint: ${hint}`)), width), `${other}, to compare with that one instead.`];
-    return `${why} ${other} or, without a configuration file, the cluster with --endpoints.`;
+    return `${why} ${other}. If the cluster runs at another address, name that in the configuration file or with --endpoints.`;
   }
   const undone = compared.groups.reduce((sum, group) => sum + total(group), 0);
   return `${data}. The restore would undo ${undone === 0 ? 'nothing' : count(undone, 'change')}, compared with ${presentText(compared.with)}.`;

@@ -186,5 +186,5 @@ function proofText({ proof, unproved, keyCount, stall }: BackupResult): string {
   const keys = keyCount === undefined ? '' : `${keyCount} keys, `;
   if (proof === undefined) return `${keys}NOT PROVED: ${unproved?.reason ?? 'no member was asked'}`;
   const took = stall?.longestMs === undefined ? '' : `, in ${formatDurationShort(Math.max(1, stall.longestMs))}`;
-  return `${keys}proved equal to ${proof.members.join(', ')}${took}`;
+  return `${keys}proved equal to ${proof.members.length === 1 ? 'member' : 'members'} ${proof.members.join(', ')}${took}`;
 }
