@@ -158,6 +158,12 @@ describe('NOSPACE', () => {
 
     await down!.restart();
     await until(async () => (await down!.status()).dbSize >= QUOTA * 0.9, 'the member has no old data');
+    // It counts the pages that the compaction freed only at later commits, and an idle etcd commits nothing.
+    await until(
+      async () => !(await takesPuts(await cluster.leader())) || (await down!.status()).dbSizeInUse < QUOTA * 0.6,
+      'the member has not compacted',
+      { everyMs: 100 },
+    );
     const mended = await subject.maintain(ROUTINE);
     expectOutcome(mended, 'done');
     // Its first write may have armed NOSPACE again, before or after.
