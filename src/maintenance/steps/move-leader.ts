@@ -35,7 +35,7 @@ export async function moveLeader(
   if ('reason' in moved) throw surprise(`${to.name} should lead, but ${moved.reason}`, HINT);
   // An election was faster, or another process: etcd drops a transfer when it is asked for one to another member (raft.go,
   // MsgTransferLeader). Any other leader will do, and the next plan decides.
-  if (hadLeft || !moved.view.state.members.some(({ leader }) => leader === to.id))
+  if (hadLeft || memberOf(moved.view.state, to.id)?.leader !== to.id)
     return { stale: `${from.name} no longer leads, but not because it handed over to ${to.name}`, elsewhere: true };
   crashPoint('after-move-leader');
   const tookMs = Math.round(performance.now() - started);
