@@ -11,8 +11,11 @@ const KEPT_OUTPUT_BYTES = 256 * 1024;
 
 /** Benchmarks and the demo use these helpers too, and leave their programs as they are. */
 export const IN_TEST = process.env['VITEST'] !== undefined;
+
 /** Spares Helm, kubectl, promtool and the other programs in Go a quarter of their time. */
-const RARE_COLLECTIONS = IN_TEST ? { GOGC: '400' } : {};
+function withRareCollections(env: NodeJS.ProcessEnv = process.env): NodeJS.ProcessEnv {
+  return IN_TEST ? { GOGC: '400', ...env } : env;
+}
 
 export interface Running {
   readonly pid: number;
@@ -31,7 +34,7 @@ export interface Running {
 export function startProcess(command: string, args: readonly string[], options: SpawnOptions = {}): Running {
   const child = spawn(command, args, {
     ...options,
-    env: { ...RARE_COLLECTIONS, ...(options.env ?? process.env) },
+    env: withRareCollections(options.env),
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   guardProcess(child);
@@ -68,7 +71,7 @@ export async function run(
   options: { env?: NodeJS.ProcessEnv; cwd?: string; input?: string | Buffer; timeoutMs?: number } = {},
 ): Promise<string> {
   const child = spawn(command, args, {
-    env: { ...RARE_COLLECTIONS, ...(options.env ?? process.env) },
+    env: withRareCollections(options.env),
     cwd: options.cwd,
     stdio: ['pipe', 'pipe', 'pipe'],
     timeout: options.timeoutMs ?? 120_000,
