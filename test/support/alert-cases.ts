@@ -1,4 +1,8 @@
 import { ALERT_GROUPS } from '../../tools/monitoring/alerts.ts';
+import { isEveryVariantTested } from '../../tools/programs.ts';
+
+/** Prometheus evaluates rules each minute by default. Longer steps are quicker, but miss a short gap that would start `for` anew. */
+export const EVALUATION_INTERVAL = isEveryVariantTested() ? '1m' : '5m';
 
 /** For each alert series on which it fires, and some on which it stays quiet, as promtool writes them; a sample each minute. */
 type Series = Readonly<Record<string, string>>;

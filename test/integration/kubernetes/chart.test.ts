@@ -8,6 +8,7 @@ import { loadConfig } from '../../../src/config/load.ts';
 import { ERRORS } from '../../../src/errors.ts';
 import { chartFiles } from '../../../tools/kubernetes/chart.ts';
 import { program, variants } from '../../../tools/programs.ts';
+import { EVALUATION_INTERVAL } from '../../support/alert-cases.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { startApiserver, type Apiserver } from '../../support/kube-apiserver.ts';
 import { CHART, podTemplateOf, render, type Manifest, type PodTemplate } from '../../support/kube-chart.ts';
@@ -380,6 +381,6 @@ test('the alerts on Jobs fire when backups fail, do not start, are suspended or 
       exp_samples: firing.includes(alert) ? [{ labels: '{}', value: 1 }] : [],
     })),
   }));
-  writeFileSync(join(folder, 'test.yaml'), JSON.stringify({ rule_files: ['rules.yaml'], evaluation_interval: '5m', tests }));
+  writeFileSync(join(folder, 'test.yaml'), JSON.stringify({ rule_files: ['rules.yaml'], evaluation_interval: EVALUATION_INTERVAL, tests }));
   expect(await run(program('promtool'), ['test', 'rules', join(folder, 'test.yaml')])).toContain('SUCCESS');
 });

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { ALERT_GROUPS } from '../../../tools/monitoring/alerts.ts';
 import { program } from '../../../tools/programs.ts';
-import { ALERT_CASES, seriesOf } from '../../support/alert-cases.ts';
+import { ALERT_CASES, EVALUATION_INTERVAL, seriesOf } from '../../support/alert-cases.ts';
 import { run } from '../../support/processes.ts';
 import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 
@@ -44,7 +44,7 @@ describe('the alerts, by promtool', () => {
       const rule = join(folder, `${name}.rules.yaml`);
       writeFileSync(rule, stringify({ groups: [{ name, rules: rules.filter(({ alert }) => alert === name) }] }));
       const file = join(folder, `${name}.test.yaml`);
-      writeFileSync(file, stringify({ rule_files: [rule], evaluation_interval: '5m', tests }));
+      writeFileSync(file, stringify({ rule_files: [rule], evaluation_interval: EVALUATION_INTERVAL, tests }));
       return file;
     });
     const told = await run(program('promtool'), ['test', 'rules', ...files], { timeoutMs: 240_000 });
