@@ -8,12 +8,12 @@ export type EtcdMinor = (typeof ETCD_MINORS)[number];
  * For tests that do the same with each minor version: the oldest and the newest one, or all with `ETCD_WARDEN_TEST_ALL=1`, as `npm run test:all` sets it.
  */
 export function minorsUnderTest(): readonly EtcdMinor[] {
-  return process.env['ETCD_WARDEN_TEST_ALL'] === '1' ? ETCD_MINORS : [ETCD_MINORS[0], ETCD_MINORS.at(-1)!];
+  return isEveryVariantTested() ? ETCD_MINORS : [ETCD_MINORS[0], ETCD_MINORS.at(-1)!];
 }
 
 /** Whether tests also run what `npm run test:all` adds. */
 export function isEveryVariantTested(): boolean {
-  return minorsUnderTest().length === ETCD_MINORS.length;
+  return process.env['ETCD_WARDEN_TEST_ALL'] === '1';
 }
 
 /** For a test that takes seconds for each of some similar cases: `npm test` runs the usual ones, and `npm run test:all` the others too. */

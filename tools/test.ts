@@ -6,6 +6,7 @@ import { spawn } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
 import { join, relative } from 'node:path';
+import { isEveryVariantTested } from './programs.ts';
 import { supportChanged } from './tests/support-changed.ts';
 
 const ROOT = join(import.meta.dirname, '..');
@@ -33,7 +34,7 @@ interface Check {
 }
 
 /** `npm run test:all` */
-const ALL = process.env['ETCD_WARDEN_TEST_ALL'] === '1';
+const ALL = isEveryVariantTested();
 
 interface Outcome {
   name: string;

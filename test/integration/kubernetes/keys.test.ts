@@ -5,7 +5,7 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Manifest, NeededKey } from '../../../src/format/types.ts';
-import { program } from '../../../tools/programs.ts';
+import { isEveryVariantTested, program, variants } from '../../../tools/programs.ts';
 import { called } from '../../support/called.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { configurationText, testKey, type TestKey } from '../../support/encrypted-values.ts';
@@ -16,8 +16,7 @@ import { product } from '../../support/product.ts';
 import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 
 /** Each rotation starts an API server, so `npm test` has one provider. */
-const ALL = process.env['ETCD_WARDEN_TEST_ALL'] === '1';
-const PROVIDERS = ALL ? (['aescbc', 'aesgcm', 'secretbox'] as const) : (['aescbc'] as const);
+const PROVIDERS = variants(['aescbc'], ['aesgcm', 'secretbox']);
 
 const SECRET = Buffer.from('content of a secret').toString('base64');
 
@@ -161,7 +160,7 @@ describe.each(PROVIDERS)('%s', (kind) => {
   });
 });
 
-test.runIf(ALL)('a KMS is named with its key, because only it can decrypt', async () => {
+test.runIf(isEveryVariantTested())('a KMS is named with its key, because only it can decrypt', async () => {
   const it = await controlPlane('kms');
   await using plugin = await startKmsPlugin(join(folder, 'kms.sock'), 'keys/7');
   const kms = { apiVersion: 'v2', name: 'vault', endpoint: plugin.endpoint };
