@@ -113,6 +113,22 @@ test('a flag of the command itself does not set the option of the configuration 
 
 describe('wrong command lines', () => {
   test.each([
+    ['member list --bogus', 'etcd-warden member --help'],
+    ['member list a b', 'etcd-warden member --help'],
+    ['member list --endpoints', 'etcd-warden member --help'],
+    ['member delete m1', 'etcd-warden member --help'],
+    ['config show', 'etcd-warden config --help'],
+    ['notify run', 'etcd-warden notify --help'],
+    ['status --cluster backup --bogus', 'etcd-warden status --help'],
+    ['--cluster backup status --bogus', 'etcd-warden status --help'],
+    ['--bogus member list', 'etcd-warden member --help'],
+    ['membr list', 'etcd-warden --help'],
+  ])('`%s` advises `%s`', async (line, hint) => {
+    const { code, said } = await call(line.split(' '));
+    expect([code, said.join('\n')]).toEqual([2, expect.stringContaining(`hint: ${hint}`)]);
+  });
+
+  test.each([
     ['an unknown command', ['bogus'], "unknown command 'bogus'", 'etcd-warden --help'],
     ['a mistyped command', ['lst'], "unknown command 'lst' (Did you mean list?)", 'etcd-warden --help'],
     ['a command in capitals', ['LIST'], "unknown command 'LIST' (Did you mean list?)", 'etcd-warden --help'],

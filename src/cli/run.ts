@@ -31,23 +31,21 @@ export async function runCli(
   const { output } = environment;
   let json = words.includes('--json');
   let code = 0;
-  let switched: Adapted['switched'] = {};
+  let adapted: Adapted = { words, switched: {} };
   try {
     const run = async (verb: NamedVerb, args: readonly string[], options: Options): Promise<void> => {
-      code = await runVerb(verb, args, { ...options, ...withoutOwnFlags(verb, switched) }, environment);
+      code = await runVerb(verb, args, { ...options, ...withoutOwnFlags(verb, adapted.switched) }, environment);
     };
     const program = await buildProgram(output, run, words);
-    let adapted: Adapted = { words, switched };
     // Not for `--help`: this import takes as long as everything else.
-    if (verbIn(words) !== undefined) adapted = (await import('./words.ts')).adaptWords(words, program);
-    switched = adapted.switched;
+    if (firstCommandIn(words) !== undefined) adapted = (await import('./words.ts')).adaptWords(words, program);
     json = adapted.words.includes('--json');
     await program.parseAsync(adapted.words, { from: 'user' });
     return code;
   } catch (error) {
     // Commander also throws after it has printed a help text or the version.
     if (error instanceof CommanderError && error.exitCode === 0) return 0;
-    const failure = describeFailure(error instanceof CommanderError ? wrongWords(error, words) : error);
+    const failure = describeFailure(error instanceof CommanderError ? wrongWords(error, words, adapted.words) : error);
     // Without any word, commander has printed the help.
     if (json || words.length > 0) printFailure(failure, output, json);
     return failure.exitCode;
@@ -56,16 +54,21 @@ export async function runCli(
 
 type Options = Readonly<Record<string, unknown>>;
 
-function verbIn(words: readonly string[]): string | undefined {
-  return VERBS.find(({ name }) => words.includes(name))?.name;
+/** Later arguments can also be command names, as in `member list`. */
+function firstCommandIn(args: readonly string[]): string | undefined {
+  return args.find((arg) => VERBS.some(({ name }) => name === arg));
 }
 
-/** Commander's message without values of flags, because one of them could be a secret. */
-function wrongWords(error: CommanderError, words: readonly string[]): WardenError {
+/**
+ * Commander's message without values of flags, because one of them could be a secret.
+ * @param parsedArgs the arguments that commander parsed, with the command moved before its flags and their values
+ */
+function wrongWords(error: CommanderError, words: readonly string[], parsedArgs: readonly string[]): WardenError {
+  const command = error.code === 'commander.unknownCommand' ? undefined : firstCommandIn(parsedArgs);
   const sentence = error.message.replace(/^error: /, '').replace(/^unknown option '(--?[^=']*)=[^]*?'(?=$|\n)/, "unknown option '$1'");
   return usageError(
     words.length === 0 ? 'no command was given' : withSuggestion(sentence.replaceAll('\n', ' ')),
-    adviceFor(error, words) ?? ['etcd-warden', verbIn(words), '--help'].filter(Boolean).join(' '),
+    adviceFor(error, words) ?? ['etcd-warden', command, '--help'].filter(Boolean).join(' '),
   );
 }
 
