@@ -107,7 +107,7 @@ async function pruneChanges(
   progress({ step: 'prune', message: 'removing old changes' });
   const lines = await withChangesStores(stores, catalog.cluster, context, (all) => removeSegments(obsolete, all, { signal, dryRun }));
   for (const line of lines) {
-    if (line.outcome === 'failed') logger.error({ ...line }, 'old changes were not removed');
+    if (line.outcome === 'failed') logger.error({ ...line, error: line.detail }, 'old changes were not removed');
     else if (!dryRun) logger.info({ ...line }, 'old changes removed');
   }
   return lines;

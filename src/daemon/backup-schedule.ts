@@ -79,7 +79,8 @@ export class BackupSchedule {
   async open(): Promise<void> {
     const { memory, problem } = await this.#context.memory.read();
     this.#memory = memory;
-    if (problem !== undefined) this.#context.logger.warn({ reason: problem }, 'the daemon learns from the stores which backups were taken');
+    if (problem !== undefined)
+      this.#context.logger.warn({ reason: problem, error: problem }, 'the daemon learns from the stores which backups were taken');
   }
 
   /** In an empty store, no slot has been served. */
@@ -198,13 +199,13 @@ export class BackupSchedule {
       const { retries, retryDelayMs: firstMs } = this.#config.backup;
       if (error === undefined || stopping.aborted || FINAL.has(error.code)) return;
       if (run.attempt > retries) {
-        logger.error({ slot, attempts: run.attempt }, 'no scheduled backup was taken: all attempts failed');
+        logger.error({ slot, attempts: run.attempt, error }, 'no scheduled backup was taken: all attempts failed');
         return;
       }
       const delayMs = retryDelayMs(firstMs, run.attempt, random);
       const nextMs = this.#slots?.next(run.slotMs) ?? Infinity;
       if (clock.now() + delayMs >= nextMs) {
-        logger.warn({ slot }, 'the failed backup is not repeated because the next scheduled one comes first');
+        logger.warn({ slot, error }, 'the failed backup is not repeated because the next scheduled one comes first');
         return;
       }
       logger.info({ attempt: run.attempt + 1, inMs: delayMs }, 'the daemon will repeat the backup');

@@ -266,7 +266,10 @@ export class Chores {
     // The disks of the other stores fill up until this store can be listed again.
     for (const { store, message } of result.skipped) {
       metrics.add('etcd_warden_retention_failures_total', { cluster, code: 'store-unavailable' });
-      logger.warn({ store, reason: message }, 'no old backups were removed: a store that cannot be listed may have holds on them');
+      logger.warn(
+        { store, reason: message, error: { code: 'store-unavailable', message } },
+        'no old backups were removed: a store that cannot be listed may have holds on them',
+      );
     }
     this.#remark(result.remarks);
   }
@@ -319,7 +322,7 @@ export class Chores {
     this.#indexDue = failed.some(({ error }) => error?.code !== 'key-missing');
     for (const { id, store, error } of failed)
       this.#context.logger.warn(
-        { id, store, code: error?.code, reason: error?.message },
+        { id, store, code: error?.code, reason: error?.message, error },
         'a backup has no key index, so each question reads all of it',
       );
     const damage = ERRORS['verification-failed'].exit;
@@ -336,7 +339,10 @@ export class Chores {
     for (const id of which) this.#verified.add(id);
     for (const { id, store, outcome, code, reason } of lines)
       if (outcome === 'failed')
-        this.#context.logger.error({ id, store, code, reason }, 'verification failed: do not restore from this copy of the backup');
+        this.#context.logger.error(
+          { id, store, code, reason, error: { code, message: reason } },
+          'verification failed: do not restore from this copy of the backup',
+        );
     await this.#survey();
   }
 

@@ -49,7 +49,7 @@ export class Drills {
     const { memory, problem } = await this.#context.memory.read();
     this.#known = new Map(memory);
     if (problem !== undefined)
-      this.#context.logger.warn({ reason: problem }, 'the daemon learns the results of earlier drills from the stores');
+      this.#context.logger.warn({ reason: problem, error: problem }, 'the daemon learns the results of earlier drills from the stores');
   }
 
   configure(config: ClusterConfig): void {
@@ -133,7 +133,7 @@ export class Drills {
   #log(store: string, drill: SurveyedDrill): void {
     const { logger } = this.#context;
     const { outcome, atMs: _, ...rest } = drill;
-    const fields = { store, ...rest };
+    const fields = { store, ...rest, ...(outcome === 'ok' ? {} : { error: { code: rest.code, message: rest.reason ?? outcome } }) };
     if (outcome === 'failed') logger.error(fields, 'drill failed: a restore from this store would not give the data of the backup');
     else if (isByDesign(rest)) logger.info(fields, 'no drill is possible by design: the data of this store must be thawed first');
     else if (outcome === 'inconclusive') logger.warn(fields, 'the drill was not possible; it is repeated at the next slot');

@@ -82,7 +82,8 @@ export class LeaderChanges {
   async open(): Promise<void> {
     const { memory, problem } = await this.#context.memory.read();
     this.#memory = memory;
-    if (problem !== undefined) this.#context.logger.warn({ reason: problem }, 'earlier changes of the leader are not known');
+    if (problem !== undefined)
+      this.#context.logger.warn({ reason: problem, error: problem }, 'earlier changes of the leader are not known');
   }
 
   observe(view: ClusterView): void {

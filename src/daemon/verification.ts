@@ -60,7 +60,7 @@ export class Verification {
       // Empty if the backup was removed in the meantime.
       for (const { level, outcome, code, reason } of lines) {
         metrics.add('etcd_warden_verifications_total', { cluster, store, level, outcome });
-        const fields = { id, store, depth: level, code, reason };
+        const fields = { id, store, depth: level, code, reason, ...(outcome === 'ok' ? {} : { error: { code, message: reason } }) };
         if (outcome === 'failed') logger.error(fields, 'verification failed: do not restore from this copy of the backup');
         else if (isByDesign({ code }))
           logger.info(fields, 'the backup cannot be verified by design: the data of this store must be thawed first');

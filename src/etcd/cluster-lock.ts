@@ -186,7 +186,8 @@ export class ClusterLock {
         hint: 'that daemon cures the cluster, unless a rule or its configuration forbids it: `etcd-warden status` tells. To act here meanwhile, add --no-coordinate',
       });
     }
-    if (this.#state.state !== 'without') this.#options.logger.warn({ reason }, 'continuing without the lock of the cluster');
+    if (this.#state.state !== 'without')
+      this.#options.logger.warn({ reason, error: { code, message: reason } }, 'continuing without the lock of the cluster');
     this.#state = { ...this.#state, state: 'without', detail: reason };
   }
 

@@ -58,7 +58,7 @@ export function holdLock(key: LeasedKey, ttlSeconds: number, logger: Logger): Lo
         return;
       } else if (again.error.code !== lastReason) {
         lastReason = again.error.code;
-        logger.warn({ reason: again.error.message }, 'lost the lock of the cluster, and cannot take it again');
+        logger.warn({ reason: again.error.message, error: again.error }, 'lost the lock of the cluster, and cannot take it again');
       }
     }
   }

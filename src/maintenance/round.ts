@@ -183,7 +183,7 @@ async function failed(
   actions: readonly ActionResult[],
   { code, message, hint }: ReturnType<typeof errorDetails>,
 ): Promise<RoundResult> {
-  setting.events.logger.error({ code, reason: message, actions: actions.length }, 'the round failed');
+  setting.events.logger.error({ code, reason: message, actions: actions.length, error: { code, message, hint } }, 'the round failed');
   // A lost lock, or a user without a role, says nothing about the cluster. So the daemon does not
   // pause longer for it.
   if (code !== 'locked' && !(code === 'permission-denied' && request.kind !== 'routine'))

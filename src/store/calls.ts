@@ -1,5 +1,5 @@
 /** Calls an object store, with a deadline for each attempt, and repeats it after temporary failures. */
-import { WardenError } from '../errors.ts';
+import { asError, WardenError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { faultError, type Diagnosis, type Fault, type WordsFor } from './faults.ts';
 import type { Tuning } from './tuning.ts';
@@ -87,7 +87,10 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
           }
         }
         const { code, status } = diagnosis ?? {};
-        logger.debug({ call: what, code, status, failures }, 'a call to the store failed; trying again');
+        logger.debug(
+          { call: what, code, status, failures, error: { code, message: asError(error).message } },
+          'a call to the store failed; trying again',
+        );
       }
     }
   }

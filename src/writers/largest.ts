@@ -54,7 +54,7 @@ export async function findLargestWriter({ cluster, name, view, living }: Asked, 
   const inTime = async (work: (signal: AbortSignal) => Promise<LargestWriter | undefined>): Promise<LargestWriter | undefined> =>
     within(LONGEST_MS, context.signal, work).catch((error: unknown) => {
       context.signal.throwIfAborted();
-      context.logger.debug({ cluster: cluster.name, reason: asError(error).message }, 'the largest writer is not known');
+      context.logger.debug({ cluster: cluster.name, reason: asError(error).message, error }, 'the largest writer is not known');
       return undefined;
     });
   const recorded = name === undefined ? undefined : await inTime((signal) => recentWriter(cluster, name, { ...context, signal }));

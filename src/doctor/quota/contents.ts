@@ -35,7 +35,7 @@ export async function contentsOf(scene: Scene): Promise<Contents | undefined> {
     return contents;
   } catch (error) {
     signal.throwIfAborted();
-    logger.debug({ reason: asError(error).message }, 'the key index of the newest backup cannot be read');
+    logger.debug({ reason: asError(error).message, error }, 'the key index of the newest backup cannot be read');
     return undefined;
   }
 }

@@ -71,7 +71,7 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
   function parse(text: string, where: string): { readonly past: Past; readonly clusterId?: string | undefined; readonly newer: boolean } {
     const decoded = decodeRecord(text);
     if ('past' in decoded) return { ...decoded, past: without(decoded.past, now().getTime() + CLOCK_DIFFERENCE_MS), newer: false };
-    warnOnce({ where, reason: decoded.reason }, 'this is not a maintenance record of etcd-warden; it is ignored');
+    warnOnce({ where, reason: decoded.reason, error: decoded.reason }, 'this is not a maintenance record of etcd-warden; it is ignored');
     return { past: NO_PAST, newer: decoded.newer };
   }
 

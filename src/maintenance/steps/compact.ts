@@ -80,7 +80,7 @@ async function compactOnce(revision: bigint, setting: StepSetting, timeoutMs: nu
       signal.throwIfAborted();
       const { code, message } = errorDetails(error);
       if (code !== 'timeout' && code !== 'unreachable') throw error;
-      events.logger.warn({ revision: String(revision), code }, `no answer to the compaction: ${message}`);
+      events.logger.warn({ revision: String(revision), code, error }, `no answer to the compaction: ${message}`);
       return 'unclear';
     }
   });

@@ -99,8 +99,9 @@ export async function drillStores(stores: readonly Store[], subject: DrillSubjec
     const line = await drillStore(store, stores, { ...subject, id }, context);
     lines.push(line);
     const { outcome, ...fields } = line;
-    if (outcome === 'failed') logger.error(fields, 'the drill failed: the restored data differs from the backup');
-    else if (outcome === 'inconclusive') logger.warn(fields, 'the drill was not possible');
+    const error = { code: line.code, message: line.reason };
+    if (outcome === 'failed') logger.error({ ...fields, error }, 'the drill failed: the restored data differs from the backup');
+    else if (outcome === 'inconclusive') logger.warn({ ...fields, error }, 'the drill was not possible');
     else logger.info(fields, 'the drill succeeded');
   }
   return lines;

@@ -34,7 +34,7 @@ export function watchOldVersions(container: Container, containerName: string, lo
           });
       } catch (error) {
         signal.throwIfAborted();
-        logger.debug({ error: asError(error).message }, 'the old versions of a deleted blob could not be listed');
+        logger.debug({ error: asError(error) }, 'the old versions of a deleted blob could not be listed');
       }
     },
   };
