@@ -28,6 +28,33 @@ export function serializeError(error: Error, depth = 0): SerializedError {
   return { code, message: error.message, ...(hint === undefined ? {} : { hint }), ...(cause === undefined ? {} : { cause }) };
 }
 
+/**
+ * Gives a line with `error` or `err` an `error` object with `code` and `message`, whatever was thrown.
+ * @param fields the result of {@link fieldsForLog}, possibly from a child process
+ */
+export function withErrorField(fields: Readonly<Record<string, unknown>>): Record<string, unknown> {
+  const { err, error = err } = fields;
+  if (error === undefined) return { ...fields };
+  return { ...fields, ...(hasMessage(err) ? { err: legacyError(err) } : {}), error: normalizeError(error) };
+}
+
+type ErrorLike = Readonly<Record<string, unknown>> & { readonly message: string };
+
+function hasMessage(value: unknown): value is ErrorLike {
+  return typeof value === 'object' && value !== null && 'message' in value && typeof value.message === 'string';
+}
+
+function normalizeError(value: unknown): SerializedError {
+  if (hasMessage(value)) return { ...value, code: codeOf(value) };
+  if (typeof value === 'object' && value !== null) return { ...value, code: codeOf(value), message: JSON.stringify(value) };
+  return { code: 'failed', message: String(value) };
+}
+
+/** Existing queries rely on this format of `err`: it has no `cause`, and its message ends with the messages of the causes. */
+function legacyError({ cause, ...error }: ErrorLike): ErrorLike {
+  return hasMessage(cause) ? { ...error, message: `${error.message}: ${legacyError(cause).message}` } : error;
+}
+
 function plain(value: unknown, depth: number): unknown {
   if (value instanceof Error) return serializeError(value);
   if (typeof value === 'bigint') return String(value);
@@ -42,7 +69,7 @@ function plain(value: unknown, depth: number): unknown {
   return out;
 }
 
-function codeOf(error: Error): string {
-  const { code } = error as Error & { code?: unknown };
+function codeOf(error: object): string {
+  const { code } = error as { code?: unknown };
   return typeof code === 'string' || typeof code === 'number' ? String(code) : 'failed';
 }

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { WardenError } from '../errors.ts';
+import { fieldsForLog } from './fields.ts';
 import { createLogger } from './pino.ts';
 
 function collect(isTTY = false): { lines: string[]; stream: { write(line: string): void; isTTY: boolean } } {
@@ -105,5 +106,79 @@ describe('logger', () => {
       },
     };
     expect(() => createLogger({ level: 'info', format: 'json', stream, environment: {} }).info({}, 'x')).not.toThrow();
+  });
+});
+
+describe('errors in the log', () => {
+  const cause = Object.assign(new Error('socket closed', { cause: new Error('reset') }), { code: 'ECONNRESET', body: 'hunter2' });
+  const error = new WardenError('timeout', 'upload stalled', { hint: 'check the store', cause });
+  const serialized = {
+    code: 'timeout',
+    message: 'upload stalled',
+    hint: 'check the store',
+    cause: { code: 'ECONNRESET', message: 'socket closed', cause: { code: 'failed', message: 'reset' } },
+  };
+
+  function logLine(fields: Record<string, unknown>, format: 'json' | 'text', bound: Record<string, unknown> = {}): string {
+    const { lines, stream } = collect();
+    createLogger({ level: 'info', format, stream, environment: {} }).child(bound).warn(fields, 'x');
+    return lines[0]!;
+  }
+
+  function logFields(fields: Record<string, unknown>, bound?: Record<string, unknown>): Record<string, unknown> {
+    const {
+      level: _level,
+      time: _time,
+      message: _message,
+      ...rest
+    } = JSON.parse(logLine(fields, 'json', bound)) as Record<string, unknown>;
+    return rest;
+  }
+
+  test('a line with err also gets error, and err has no type or stack', () => {
+    expect(logFields({ err: error })).toEqual({
+      err: { code: 'timeout', message: 'upload stalled: socket closed: reset', hint: 'check the store' },
+      error: serialized,
+    });
+  });
+
+  test('no line gets err, and a line without an error does not get error', () => {
+    expect(logFields({ error })).toEqual({ error: serialized });
+    expect(logFields({ err: undefined, error: undefined, reason: 'schedule' })).toEqual({ reason: 'schedule' });
+  });
+
+  test('err does not replace error', () => {
+    expect(logFields({ err: new Error('other'), error })).toEqual({ err: { code: 'failed', message: 'other' }, error: serialized });
+  });
+
+  test.each(['err', 'error'])('%s is logged the same way from a child process and from a child logger', (name) => {
+    const forwarded = JSON.parse(JSON.stringify(fieldsForLog({ [name]: error }))) as Record<string, unknown>;
+    expect(logFields(forwarded)).toEqual(logFields({ [name]: error }));
+    expect(logFields({}, { [name]: error })).toEqual(logFields({ [name]: error }));
+  });
+
+  test.each([
+    ['a string', 'gone', { code: 'failed', message: 'gone' }],
+    ['null', null, { code: 'failed', message: 'null' }],
+    ['an object', { code: 'locked', message: 'held', holder: 'a' }, { code: 'locked', message: 'held', holder: 'a' }],
+    ['an object without a code', { code: undefined, message: 'gone' }, { code: 'failed', message: 'gone' }],
+    ['an object without a message', { code: 14 }, { code: '14', message: '{"code":14}' }],
+  ])('%s becomes an error with code and message', (_, value, expected) => {
+    expect(logFields({ error: value })).toEqual({ error: expected });
+    expect(logFields({ err: value })).toEqual({ err: value, error: expected });
+  });
+
+  test.each(['json', 'text'] as const)('secrets in errors are redacted in the %s format', (format) => {
+    for (const value of [error, { message: 'denied', token: 'hunter2' }, { request: { password: 'hunter2' } }])
+      expect(logLine({ err: value }, format) + logLine({ error: value }, format)).not.toContain('hunter2');
+  });
+
+  test.each([
+    [{ error }, 'error="upload stalled (timeout); check the store"'],
+    [{ err: error }, 'err="upload stalled: socket closed: reset (timeout); check the store"'],
+    [{ reason: 'gone', error: new Error('gone') }, 'reason=gone'],
+    [{ reason: 'schedule', error: new Error('gone') }, 'reason=schedule error="gone (failed)"'],
+  ])('a text line shows the error once (%#)', (fields, expected) => {
+    expect(logLine(fields, 'text').split('x  ')[1]).toBe(`${expected}\n`);
   });
 });

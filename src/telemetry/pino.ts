@@ -2,7 +2,7 @@
 import { fstatSync } from 'node:fs';
 import { styleText } from 'node:util';
 import { pino } from 'pino';
-import { fieldsForLog } from './fields.ts';
+import { fieldsForLog, withErrorField } from './fields.ts';
 import type { Logger } from './logger.ts';
 
 export type Level = 'trace' | 'debug' | 'info' | 'warn' | 'error';
@@ -54,6 +54,8 @@ export function createLogger(options: LoggerOptions): Logger {
       timestamp: pino.stdTimeFunctions.isoTime,
       formatters: { level: (label) => ({ level: label }) },
       messageKey: 'message',
+      // `err` is already serialized. The default serializer would add the type `Object` and an empty stack.
+      serializers: { err: (value: unknown) => value },
     },
     destination,
   );
@@ -67,7 +69,7 @@ const RESERVED = ['level', 'time', 'message'];
 function wrap(root: pino.Logger, bound: Readonly<Record<string, unknown>> = {}): Logger {
   const line = (level: 'debug' | 'info' | 'warn' | 'error') => (fields: Readonly<Record<string, unknown>>, message: string) => {
     if (!root.isLevelEnabled(level)) return;
-    const all = fieldsForLog({ ...bound, ...fields });
+    const all = withErrorField(fieldsForLog({ ...bound, ...fields }));
     for (const name of RESERVED) {
       if (!(name in all)) continue;
       all[`${name}_`] = all[name];
@@ -107,6 +109,7 @@ function textLine(json: string, options: { colour: boolean; time: boolean }): st
     return json;
   }
   const { level, time, message, ...fields } = line;
+  if (isErrorRedundant(fields)) delete fields['error'];
   const name = typeof level === 'string' ? level : 'info';
   const shown = name.padEnd(5);
   const clock = options.time && typeof time === 'string' ? `${time.slice(11, 19)} ` : '';
@@ -114,6 +117,13 @@ function textLine(json: string, options: { colour: boolean; time: boolean }): st
   const label =
     options.colour && name in COLOURS ? styleText(COLOURS[name as keyof typeof COLOURS], shown, { validateStream: false }) : shown;
   return `${clock}${label} ${printable(typeof message === 'string' ? message : '')}${rest.length > 0 ? ' ' : ''}${rest.join('')}\n`;
+}
+
+/** JSON lines repeat the error of these fields in `error` for queries. A text line shows it once. */
+function isErrorRedundant({ error, err, reason, detail }: Readonly<Record<string, unknown>>): boolean {
+  if (!isError(error)) return false;
+  if (isError(err)) return err.message.startsWith(error.message);
+  return error.hint === undefined && [err, reason, detail].includes(error.message);
 }
 
 function valueText(value: unknown): string {
