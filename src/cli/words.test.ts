@@ -62,7 +62,8 @@ describe('a command line as for etcdctl', () => {
 
   test('keeps values that look like flags, and words after --', async () => {
     expect(await cluster([], ['--tls-server-name', '--json=false'])).toMatchObject({ tls: { serverName: '--json=false' } });
-    expect((await refused(['get', 'latest', '--from', folder, '--', '--json=x'])).text).not.toContain('takes no value');
+    // The error quotes the argument, which shows that it was neither parsed as a flag nor rewritten.
+    for (const arg of ['--json=x', '--json=true']) expect((await refused(['config', '--', arg])).text).toContain(`action '${arg}'`);
   });
 
   test.each([

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { waitForStores } from './patience.ts';
 
@@ -25,9 +26,11 @@ describe('waiting for several stores', () => {
     const waiting = waitForStores([Promise.resolve(true), never()], {
       untilMs: () => (hurry.signal.aborted ? 0 : Infinity),
       changed: hurry.signal,
-    });
+    }).then(() => 'done');
+    // Lets the first task settle, so that only the signal can end the wait.
+    expect(await Promise.race([waiting, delay(20, 'waiting')])).toBe('waiting');
     hurry.abort();
-    await waiting;
+    expect(await Promise.race([waiting, delay(1000, 'waiting')])).toBe('done');
   });
 
   test('throws the error of a task, but ignores later ones', async () => {
