@@ -15,6 +15,8 @@ const REPORTS = join(ROOT, '.tmp/reports');
 const NODE_COMPILE_CACHE = join(ROOT, '.tmp/compiled');
 /** Files that may be run a second time: more than that is no bad moment of the machine. */
 const AGAIN_AT_MOST = 6;
+/** Only these tests start real servers and are retried. Elsewhere a retry would hide a race. */
+const RETRYABLE_DIRECTORY = 'test/integration/';
 
 interface Check {
   name: string;
@@ -58,7 +60,7 @@ const CHECKS: Check[] = [
   { name: 'format', script: 'oxfmt/bin/oxfmt', args: ['--check'] },
   { name: 'unused', script: 'knip/bin/knip.js', args: [] },
   { name: 'types', script: 'typescript/bin/tsc', args: ['--noEmit', '-p', '.'] },
-  { name: 'unit', script: 'vitest/vitest.mjs', args: ['run', '--project', 'unit*'], vitest: true, again: true },
+  { name: 'unit', script: 'vitest/vitest.mjs', args: ['run', '--project', 'unit*'], vitest: true },
   // Many tests wait for elections and schedules: with fewer workers, two cores are often idle.
   {
     name: 'integration',
@@ -126,6 +128,7 @@ async function passesAlone(check: Check, { report }: Ran): Promise<boolean> {
   const files = report.testResults.filter(({ status }) => status === 'failed');
   // Of a file that failed as a whole nothing tells which tests it has.
   const whole = files.some(({ assertionResults }) => !assertionResults.some(({ status }) => status === 'failed'));
+  if (files.some(({ name }) => !relative(ROOT, name).startsWith(RETRYABLE_DIRECTORY))) return false;
   if (whole || files.length > AGAIN_AT_MOST) return false;
   console.log(`\n== ${check.name}, again and alone: ${files.map(({ name }) => relative(ROOT, name)).join(', ')}`);
   const second = await runOnce(
