@@ -26,6 +26,7 @@ import { remarksOf } from '../etcd/view.ts';
 import { FACT_SCHEMA } from '../format/facts.ts';
 import { newId } from '../format/ids.ts';
 import { dataKey } from '../format/keys.ts';
+import { backupLockPurpose } from '../format/released-texts.ts';
 import type { Signer } from '../format/sshsig.ts';
 import type { Acceptance, Manifest } from '../format/types.ts';
 import type { Head } from '../mvcc/head.ts';
@@ -35,6 +36,7 @@ import { READABLE } from '../store/local/share.ts';
 import { clusterOf, withStores } from '../store/stores.ts';
 import type { StoreFull } from '../store/full.ts';
 import type { Store } from '../store/types.ts';
+import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
 import { toolName } from '../version.ts';
 import { type AttemptResult, faultOfMember, type StoreResult } from './attempt.ts';
 import { ANSWER_MS, Destinations } from './destinations.ts';
@@ -177,7 +179,7 @@ class BackupRun {
     this.#destinations = new Destinations(stores, context.logger);
     const { logger, progress } = context;
     const { byHand } = request;
-    this.#lock = new ClusterLock(coordination, { work: 'backup', purpose: `backup of ${name}`, keyPrefix, logger, byHand, progress });
+    this.#lock = new ClusterLock(coordination, { work: 'backup', purpose: backupLockPurpose(name), keyPrefix, logger, byHand, progress });
     this.#startedAt = context.now();
     this.#leaveByMs = request.leaveBy === undefined ? undefined : Date.parse(request.leaveBy);
   }
@@ -298,7 +300,7 @@ class BackupRun {
       const [{ results, acceptances }] = await Promise.all([this.#publish(context, manifest, key, taken, files), files?.storeApart()]);
       const result = resultOf(manifest, taken, results, performance.now() - this.#started, files?.result());
       const { revision, outcome, storedBytes, durationMs } = result;
-      logger.info({ id, revision, outcome, storedBytes, durationMs, provedBy: manifest.proof?.members }, 'backup published');
+      logger.info({ id, revision, outcome, storedBytes, durationMs, provedBy: manifest.proof?.members }, LOG_MESSAGES.backupPublished);
       await this.#index(manifest, attempt, results);
       // Retention may use the old listing, because this verified backup justifies each removal.
       const counts = this.#signer !== undefined || trustOf(cluster) === undefined;
@@ -390,7 +392,10 @@ class BackupRun {
     if (clusterIdAtEnd !== clusterId)
       this.#warn('cluster-id-changed', `the cluster id changed during the stream, from ${hex(clusterId)} to ${hex(clusterIdAtEnd)}`);
     const { head, sealed, streamMs } = attempt;
-    logger.info({ revision: String(head.revision), bytes: sealed.plainBytes, streamMs: Math.round(streamMs) }, 'snapshot checked');
+    logger.info(
+      { revision: String(head.revision), bytes: sealed.plainBytes, streamMs: Math.round(streamMs) },
+      LOG_MESSAGES.snapshotChecked,
+    );
     this.#signer = this.#openSigner();
     const manifest = composeManifest(taken, {
       id,
@@ -538,7 +543,7 @@ class BackupRun {
     if (request.slot === undefined) return;
     await coordination
       ?.recordSlot(request.slot, id, caller)
-      .catch((error: unknown) => context.logger.warn({ err: asError(error) }, 'the slot was not recorded in etcd'));
+      .catch((error: unknown) => context.logger.warn({ err: asError(error) }, LOG_MESSAGES.slotNotRecorded));
   }
 
   #warn(code: string, message: string): void {

@@ -28,6 +28,7 @@ import { subjectOf } from '../inspect/index/open.ts';
 import { command } from '../quote.ts';
 import { temporaryName } from '../store/temporary.ts';
 import type { GrowingFile, Store } from '../store/types.ts';
+import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
 import type { StoreResult } from './attempt.ts';
 import { confirmStored } from './confirm.ts';
 import { storedFields } from './manifest.ts';
@@ -311,7 +312,7 @@ async function withIndex<Result>(
       onProgress: (bytes) => context.progress({ step: 'index', message, bytes, totalBytes: plain.bytes }),
     });
     const stored = storedFields(await sealer.finish());
-    context.logger.info({ id, keys, revisions, bytes: stored.bytes }, 'key index built');
+    context.logger.info({ id, keys, revisions, bytes: stored.bytes }, LOG_MESSAGES.keyIndexBuilt);
     return await use({ spool: sealer.spool, stored });
   } finally {
     await sealer.abort();

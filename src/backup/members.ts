@@ -5,6 +5,7 @@ import { MemberClient } from '../etcd/member.ts';
 import type { Candidate, ClusterAccess } from '../etcd/types.ts';
 import type { RevisionMark } from '../format/types.ts';
 import { temporaryName } from '../store/temporary.ts';
+import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
 import { receiveSnapshot, type AttemptResult, type Received, type ReceiveOptions } from './attempt.ts';
 
 /** What the member tells when its stream has ended. */
@@ -37,7 +38,7 @@ export async function receiveFrom(
     target.warn('nospace-armed', 'NOSPACE is armed: the cluster accepts no writes');
   const markOf = (seen: bigint): RevisionMark => ({ time: now().toISOString(), revision: String(seen) });
   const before = markOf(revision);
-  logger.info({ member: name, endpoint, role, revision: before.revision }, 'member chosen');
+  logger.info({ member: name, endpoint, role, revision: before.revision }, LOG_MESSAGES.memberChosen);
   const client = new MemberClient(target.access, endpoint);
   try {
     const received = await receiveSnapshot({

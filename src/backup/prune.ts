@@ -15,6 +15,7 @@ import { asError } from '../errors.ts';
 import { applyRetention } from '../retention/apply.ts';
 import type { RetentionVerdict } from '../retention/types.ts';
 import type { Remark, Store } from '../store/types.ts';
+import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
 import { pruneFilesApart } from './files/prune.ts';
 
 export interface PruneLine extends RetentionVerdict {
@@ -149,7 +150,7 @@ async function remove(
       logger.info({ ...fields, until }, 'the store keeps the backup');
       return { ...line, outcome: 'locked', detail };
     }
-    logger.info({ ...fields, reasons }, 'backup removed');
+    logger.info({ ...fields, reasons }, LOG_MESSAGES.backupRemoved);
     return { ...line, outcome: 'removed' };
   } catch (thrown) {
     signal.throwIfAborted();

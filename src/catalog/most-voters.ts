@@ -3,6 +3,7 @@
  * Earlier versions marked such backups as suspect, in the manifest or in a later check. These objects stay as
  * they are: the same rule counts when they are read.
  */
+import { hasLoadBalancerWarning, parseLegacyDisagreement } from '../format/released-texts.ts';
 import type { Manifest, Proof } from '../format/types.ts';
 
 export interface Difference {
@@ -11,9 +12,6 @@ export interface Difference {
   /** Members with other data than most voters. */
   readonly wrong: NonNullable<NonNullable<Manifest['disagreement']>['wrong']>;
 }
-
-/** Only earlier versions wrote this. It is followed by `m1 has other data than m2 at revisions 5 and 7; this file agrees with m2`. */
-const OLD_DOUBT = 'members disagree, so one of them is corrupt: ';
 
 export function differenceRemark(others: readonly string[], holders: readonly string[]): string {
   return `${others.join(', ')} had other data; this backup has the data of most members (${holders.join(', ')})`;
@@ -40,7 +38,7 @@ export function judgeDifference(
   voters: number,
 ): { readonly suspect: string | undefined; readonly difference?: Difference } {
   const { disagreement } = manifest;
-  if (suspect === undefined ? disagreement?.wrong === undefined : !suspect.startsWith(OLD_DOUBT)) return { suspect };
+  if (suspect === undefined ? disagreement?.wrong === undefined : parseLegacyDisagreement(suspect) === undefined) return { suspect };
   const holders = holdersOf(manifest, proof);
   const others = othersOf(manifest, suspect);
   if (suspect !== undefined && holders.length * 2 <= Math.max(voters, holders.length + others.length)) return { suspect };
@@ -50,12 +48,11 @@ export function judgeDifference(
 
 /** The file is the source's own data, unless a load balancer chose the source. */
 function holdersOf({ member, proof, warnings }: Manifest, later: Proof | undefined = proof): string[] {
-  const isBalanced = warnings.some(({ code, message }) => code === 'second-rate-member' && message.includes('is a load balancer'));
+  const isBalanced = hasLoadBalancerWarning({ warnings });
   return [...new Set([...(member === undefined || isBalanced ? [] : [memberLabel(member)]), ...(later?.members ?? [])])];
 }
 
 /** A check has only the text. */
 function othersOf({ disagreement }: Manifest, suspect = ''): readonly string[] {
-  if (disagreement !== undefined) return disagreement.members;
-  return [...suspect.slice(OLD_DOUBT.length).matchAll(/(?:^|; )(.+?) has other data than /g)].map(([, name = '']) => name);
+  return disagreement?.members ?? parseLegacyDisagreement(suspect) ?? [];
 }

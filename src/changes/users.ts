@@ -1,5 +1,6 @@
 /** Notices changes of etcd's users and roles. Passwords cannot be read from etcd, only from a backup. */
 import { asError, WardenError } from '../errors.ts';
+import { upstreamMessage } from '../etcd/error-causes.ts';
 import { withMember } from '../etcd/member.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import type { Logger } from '../telemetry/logger.ts';
@@ -49,7 +50,8 @@ export class Users {
         const error = asError(thrown);
         logger.debug({ endpoint, error }, 'it is unknown whether users of etcd have changed');
         // The user lacks the role root, or etcd is older than 3.5.
-        this.#isImpossible = error instanceof WardenError && (error.code === 'permission-denied' || /unknown method/.test(error.message));
+        this.#isImpossible =
+          error instanceof WardenError && (error.code === 'permission-denied' || /unknown method/.test(upstreamMessage(error)));
         if (this.#isImpossible) return;
       }
     }

@@ -8,6 +8,7 @@ import type { Config } from '../config/types.ts';
 import { completed, ETCD_ONLY, type FlagsFor } from '../doctor/advice/commands.ts';
 import { etcdctlFlags, withoutVariables } from '../etcd/etcdctl.ts';
 import { quote } from '../quote.ts';
+import { HINT_LABEL } from './output/hint.ts';
 import { givenFlags } from './restore/plan-input.ts';
 
 /** Verbs that do not ask etcd. */
@@ -64,7 +65,7 @@ export function flagsOf({ options, config, cluster, folder }: Called): FlagsFor 
 }
 
 /** Commands that ask a cluster. A hint can be such a command alone. */
-const OF_ETCDCTL = /(?<=`|^hint: )etcdctl (?:alarm|del|get|member|role|user) [^`\n]+/gm;
+const OF_ETCDCTL = new RegExp(`(?<=\`|^${HINT_LABEL})etcdctl (?:alarm|del|get|member|role|user) [^\`\\n]+`, 'gm');
 
 /** Adds the missing flags to each command in backticks. */
 export function withFlags(text: string, flagsFor: FlagsFor): string {

@@ -8,19 +8,19 @@ import type { Config, Secret } from './types.ts';
 /** A packed secret is a map with only this key, which no option has. */
 const MARK = '$secret';
 
-type Packed = { readonly origin: string } & ({ readonly value: string } | { readonly failure: string });
+type Packed = Pick<Secret, 'origin' | 'file'> & ({ readonly value: string } | { readonly failure: string });
 
 export function packConfig(config: Config): string {
   return JSON.stringify(config, (_key, value: unknown) => (isSecret(value) ? { [MARK]: packed(value) } : value));
 }
 
 function packed(secret: Secret): Packed {
-  const { origin } = secret;
+  const { origin, file } = secret;
   try {
-    return { origin, value: secret.read() };
+    return { origin, file, value: secret.read() };
   } catch (error) {
     // The error appears where the secret is used, so that one lost key does not stop the backups to other stores.
-    return { origin, failure: asError(error).message };
+    return { origin, file, failure: asError(error).message };
   }
 }
 
@@ -33,9 +33,10 @@ export function unpackConfig(packed: string): Config {
 
 /** A closure keeps the value out of logs and JSON. */
 function frozenSecret(secret: Packed): Secret {
-  const { origin } = secret;
+  const { origin, file } = secret;
   return {
     origin,
+    file,
     read() {
       if ('failure' in secret) throw new WardenError('config-invalid', secret.failure);
       return secret.value;

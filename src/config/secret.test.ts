@@ -90,6 +90,7 @@ describe('a secret', () => {
     const path = write('pw', 'first\n');
     const secret = load([`passwordFile: ${path}`]).config.clusters['main']!.password!;
     expect(secret.origin).toBe(`file ${path}`);
+    expect(secret.file).toBe(path);
     expect(secret.read()).toBe('first');
     write('pw', 'second\r\n');
     expect(secret.read()).toBe('second');

@@ -67,9 +67,10 @@ const AROUND = /^[\r\n\uFEFF]+|[\r\n\uFEFF]+$/g;
 const AROUND_SPACELESS = /^[\s\uFEFF]+|[\s\uFEFF]+$/g;
 
 function checked(secret: Secret, { judge, spaceless }: SecretRequest): Secret {
-  const { origin } = secret;
+  const { origin, file } = secret;
   return {
     origin,
+    file,
     read() {
       const text = secret.read().replaceAll(spaceless ? AROUND_SPACELESS : AROUND, '');
       if (text === '') throw new UnusableSecret('a secret that is not empty', origin);
@@ -138,10 +139,12 @@ export function isPlain(entry: Entry): boolean {
   );
 }
 
-function fileSecret(path: string, files: FileAccess, origin: string = `file ${path}`): Secret {
+function fileSecret(path: string, files: FileAccess, credentialOrigin?: string): Secret {
+  const origin = credentialOrigin ?? `file ${path}`;
   let once: string | undefined;
   return {
     origin,
+    file: credentialOrigin === undefined ? path : undefined,
     read() {
       if (once !== undefined) return once;
       let text: string;

@@ -6,6 +6,8 @@ import type { History } from './units.ts';
 export interface Secret {
   /** For messages: `file /etc/x`, `environment ETCDCTL_PASSWORD`, `credential etcd-password`. */
   readonly origin: string;
+  /** The path, if the user named a file. Not set for a systemd credential. */
+  readonly file?: string | undefined;
   /** @throws WardenError `config-invalid` if the secret is missing or unusable */
   read(): string;
 }

@@ -3,6 +3,7 @@ import type { BackupResult } from '../backup/backup.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { asError, WardenError, type ErrorCode } from '../errors.ts';
 import { heartbeat } from '../notify/heartbeat.ts';
+import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
 import type { Chores } from './chores.ts';
 import { retryDelayMs } from './clock.ts';
 import { failureAt, type ClusterContext, type Failure } from './cluster-context.ts';
@@ -165,7 +166,7 @@ export class BackupSchedule {
     for (const [outcome, count] of Object.entries(counts))
       if (count > 0) metrics.add('etcd_warden_backup_slots_total', { cluster, outcome }, count);
     if (missed > 0) logger.warn({ slots: missed }, 'scheduled backups were missed');
-    if (skipped > 0) logger.warn({}, 'a scheduled backup is skipped because the previous one still runs');
+    if (skipped > 0) logger.warn({}, LOG_MESSAGES.backupSkipped);
     const next = slots.next(nowMs);
     if (next === undefined) return;
     metrics.set('etcd_warden_backup_next_timestamp_seconds', { cluster }, next / 1000);
@@ -262,7 +263,7 @@ export class BackupSchedule {
     }
     if (result.code === 'no-space') noSpace();
     if (result.code === 'interrupted') {
-      logger.warn({ error: result }, 'the backup was stopped');
+      logger.warn({ error: result }, LOG_MESSAGES.backupStopped);
       return result;
     }
     if (result.code === 'job-crashed' || result.code === 'job-stalled') chores.requireSweep();

@@ -89,8 +89,10 @@ export function passingFindings({ maintenance, ...status }: ClusterStatus): Find
 
 function alarmFindings({ signals, last, error, enabled }: MaintenanceStatus): Finding[] {
   const findings: Finding[] = [];
-  if (signals?.noQuorum === true)
-    findings.push({ code: 'no-quorum', measured: 'the cluster has no quorum, or no member answers: etcd accepts no writes' });
+  if (signals?.noQuorum === true) {
+    const summary = 'the cluster has no quorum, or no member answers';
+    findings.push({ code: 'no-quorum', measured: `${summary}: etcd accepts no writes`, summary });
+  }
   if (signals?.corrupt === true)
     findings.push({
       code: 'corrupt-alarm',

@@ -6,6 +6,7 @@
 import type { ClusterConfig } from '../config/types.ts';
 import { asError, WardenError } from '../errors.ts';
 import type { Rule } from '../maintenance/planner/types.ts';
+import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
 import { retryDelayMs } from './clock.ts';
 import { failureAt, type ClusterContext, type Failure } from './cluster-context.ts';
 import { worksHere } from './leadership.ts';
@@ -243,7 +244,7 @@ export class Maintenance {
     const isRepeated = before?.outcome === outcome && rulesIn(before) === rulesIn(round);
     if (outcome === 'failed')
       logger.error({ ...fields, error: failure }, 'maintenance stopped after an unexpected result; the daemon will try again later');
-    else if (outcome === 'refused' && !isRepeated) logger.warn(fields, 'maintenance is refused');
+    else if (outcome === 'refused' && !isRepeated) logger.warn(fields, LOG_MESSAGES.maintenanceRefused);
     else logger[actions.length > 0 ? 'info' : 'debug'](fields, 'maintenance has ended');
   }
 

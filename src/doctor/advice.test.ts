@@ -3,6 +3,7 @@ import { seen, sightOf } from '../../test/support/membership.ts';
 import { fullCluster, POLICY } from '../../test/support/planner.ts';
 import { WardenError } from '../errors.ts';
 import { command } from '../quote.ts';
+import { remedyWithNote } from '../telemetry/findings/remedy.ts';
 import { advise, nextSteps, type AdviceFacts } from './advice.ts';
 import { judgeMembers } from './members/judge.ts';
 import { isSilence, silence } from './silent.ts';
@@ -31,7 +32,10 @@ function told(facts: Partial<AdviceFacts>, more: readonly Finding[] = []): strin
   );
 }
 
-const down = (id: bigint) => ({ ...seen(id, { is: 'down' }), error: { code: 'unreachable', message: 'connect ECONNREFUSED' } as const });
+const down = (id: bigint) => ({
+  ...seen(id, { is: 'down' }),
+  error: { code: 'unreachable', message: 'down', connection: 'refused' } as const,
+});
 
 test('a healthy cluster needs nothing', () => {
   expect(told({})).toEqual([]);
@@ -103,6 +107,7 @@ test('if etcd checks no password because most members are down, they are to be s
   expect(finding).toEqual({
     code: 'no-quorum',
     measured: 'etcd accepts no password, because the cluster has no quorum: user root cannot log in: request timed out',
+    summary: 'etcd accepts no password, because the cluster has no quorum',
   });
   expect(nextSteps(advise([finding], { ...FACTS, view: undefined, endpoints }))[0]).toMatchObject({
     title: 'start the etcd of every member',
@@ -160,7 +165,7 @@ describe('a member that is down', () => {
   test('may hang, and then a start changes nothing', () => {
     // A frozen process still holds its port, but completes no connection.
     for (const code of ['timeout', 'unreachable'] as const) {
-      const hung = { ...down(3n), error: { code, message: 'no connection to http://10.0.0.3:2379 within 5000 ms' } };
+      const hung = { ...down(3n), error: { code, message: 'hangs' } };
       expect(told({ view: sightOf([seen(1n), seen(2n), hung]), machine: SYSTEMD })[0]).toMatch(
         /^restart the etcd of m3 .*no defragmentation freezes it.*\n {2}systemctl restart --no-block etcd$/,
       );
@@ -270,4 +275,18 @@ test('other findings bring their own steps, which wait for everything urgent', (
   // Another look at the damaged one would only fail again.
   const steps = [{ title: 'Find the first damaged place', commands: ['etcd-warden verify x'] }];
   expect(told({}, [{ code: 'verification-failed', measured: 'x is damaged', steps }])).toEqual(backup);
+});
+
+test('a remedy becomes a title and a note at the declared point, whatever its punctuation', () => {
+  const step = (remedy: Partial<Finding>) => nextSteps([{ code: 'certificate-expired', measured: 'expired', ...remedy }])[0];
+  expect(step(remedyWithNote('Rotate the CA.', 'etcd needs a restart.'))).toMatchObject({
+    title: 'rotate the CA',
+    notes: ['etcd needs a restart.'],
+  });
+  expect(step({ remedy: 'CA rotation is due, see e.g. Vault.' })).toMatchObject({ title: 'CA rotation is due, see e.g. Vault', notes: [] });
+});
+
+test('the reason to start all members is the summary of the finding, whatever its punctuation', () => {
+  const finding: Finding = { code: 'no-quorum', measured: 'down: all members (ECONNREFUSED)', summary: 'down: all members' };
+  expect(nextSteps(advise([finding], { ...FACTS, view: undefined }))[0]?.why).toBe('down: all members');
 });

@@ -95,11 +95,16 @@ export function nextSteps(findings: readonly Finding[]): Step[] {
 
 /** What only a person can do is a step too. */
 function stepsOf(finding: Finding): readonly Step[] {
-  const { code, remedy, steps = [] } = finding;
+  const { code, remedy, remedyParts, steps = [] } = finding;
   if (steps.length > 0) return withReason(steps, finding);
-  const [first = '', ...others] = (remedy ?? FINDINGS[code].act).split(/(?<=[a-z`]{2}\.) (?=[A-Z])/);
-  const title = `${first.charAt(0).toLowerCase()}${first.slice(1)}`.replace(/\.$/, '');
-  return withReason([{ title, commands: [], notes: others.length === 0 ? [] : [others.join(' ')], decision: true }], finding);
+  const { act, actParts } = FINDINGS[code];
+  const [action, ...notes] = remedy === undefined ? (actParts ?? [act]) : (remedyParts ?? [remedy]);
+  return withReason([{ title: titleOf(action), commands: [], notes, decision: true }], finding);
+}
+
+/** A title starts in lower case and has no period. An acronym such as `CA` keeps its case. */
+function titleOf(sentence: string): string {
+  return sentence.replace(/^[A-Z](?![A-Z\d])/, (letter) => letter.toLowerCase()).replace(/\.$/, '');
 }
 
 function withReason([first, ...others]: readonly Step[], { code, measured }: Omit<Finding, 'steps'>): readonly Step[] {

@@ -2,6 +2,7 @@
 import type { ClusterConfig } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
 import type { ClusterView } from '../etcd/types.ts';
+import { remedyWithNote } from '../telemetry/findings/remedy.ts';
 import { configuredCertificates } from './checks/certificates.ts';
 import { reportOf } from './report.ts';
 import type { Check, CheckReport, Finding, Scene } from './types.ts';
@@ -39,14 +40,18 @@ function whySilent(error: Error): string {
 
 /** Of a single address, nothing tells whether others work. */
 export function silence({ endpoints }: Pick<ClusterConfig, 'endpoints'>, error: Error): Finding {
-  const measured = `${whySilent(error)}: ${error.message}`;
+  const summary = whySilent(error);
+  const measured = `${summary}: ${error.message}`;
   const [only = ''] = endpoints;
-  if (endpoints.length > 1) return { code: 'no-quorum', measured };
+  if (endpoints.length > 1) return { code: 'no-quorum', measured, summary };
   return {
     code: 'no-quorum',
     measured: `${measured}; only ${only} was asked, so other members may work`,
-    remedy:
-      'Name all members with `--endpoints` or in the configuration, and ask again. If etcd has only this member, start it. Restore the cluster only if its data is lost: docs/restore.md.',
+    summary,
+    ...remedyWithNote(
+      'Name all members with `--endpoints` or in the configuration, and ask again.',
+      'If etcd has only this member, start it. Restore the cluster only if its data is lost: docs/restore.md.',
+    ),
   };
 }
 

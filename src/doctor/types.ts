@@ -5,6 +5,7 @@ import type { ClusterAccess, ClusterView } from '../etcd/types.ts';
 import type { MaintenanceReport } from '../maintenance/status.ts';
 import type { Step } from '../step.ts';
 import type { FindingCode } from '../telemetry/findings/findings.ts';
+import type { RemedyParts } from '../telemetry/findings/remedy.ts';
 import type { Figures, FiguresOfMembers } from './figures.ts';
 import type { StoredSource } from './stored.ts';
 
@@ -21,10 +22,14 @@ export interface Finding {
   readonly subject?: string | undefined;
   /** One sentence with the measured values. It may name addresses, keys, paths and errors. */
   readonly measured: string;
+  /** `measured` without the errors of each endpoint, as the reason of a step. Not part of the JSON output. */
+  readonly summary?: string;
   /** Further measurements, most telling first, a sentence each. */
   readonly evidence?: readonly string[];
   /** What to do in this cluster, as one sentence. Default: `act` of the table. */
   readonly remedy?: string | undefined;
+  /** Set by `remedyWithNote`. Not part of the JSON output. */
+  readonly remedyParts?: RemedyParts;
   readonly steps?: readonly Step[];
 }
 

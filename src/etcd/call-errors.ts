@@ -7,6 +7,7 @@ import { existsSync } from 'node:fs';
 import { type ServiceError, status as Code } from '@grpc/grpc-js';
 import { asError, type ErrorCode, WardenError } from '../errors.ts';
 import { command } from '../quote.ts';
+import { ConnectionError } from './error-causes.ts';
 import { membershipRefusal } from './membership-errors.ts';
 
 export interface CallContext {
@@ -238,15 +239,16 @@ const TLS_FAULTS: readonly { readonly pattern: RegExp; readonly message: string;
 
 function connectionError(what: string, endpoint: string, details: string, cause: Error): WardenError {
   const fault = TLS_FAULTS.find(({ pattern }) => pattern.test(details));
-  return fault === undefined
-    ? new WardenError('unreachable', `${what}: ${lastError(details)}`, {
-        hint: k3sHint(endpoint, details) ?? schemeHint(endpoint, details),
-        cause,
-      })
-    : new WardenError('tls-failed', `no TLS connection to ${endpoint}: ${fault.message} (${lastError(details)})`, {
-        hint: fault.hint,
-        cause,
-      });
+  if (fault !== undefined)
+    return new WardenError('tls-failed', `no TLS connection to ${endpoint}: ${fault.message} (${lastError(details)})`, {
+      hint: fault.hint,
+      cause,
+    });
+  const message = `${what}: ${lastError(details)}`;
+  const options = { hint: k3sHint(endpoint, details) ?? schemeHint(endpoint, details), cause };
+  if (details.includes('ECONNREFUSED')) return new ConnectionError('refused', message, options);
+  if ('dialTimedOut' in cause) return new ConnectionError('dial-timeout', message, options);
+  return new WardenError('unreachable', message, options);
 }
 
 /** Also in a container, into which the Helm chart mounts certificates below this folder. */

@@ -1,8 +1,9 @@
 /** One gRPC channel to one endpoint. It never retries: only the caller knows which calls may be repeated. */
 import { type ChannelOptions, Client, connectivityState, credentials, Metadata } from '@grpc/grpc-js';
 import type { SecureContext } from 'node:tls';
-import { asError, WardenError } from '../errors.ts';
+import { asError } from '../errors.ts';
 import { type Endpoint, hostAndPort } from './endpoint.ts';
+import { ConnectionError } from './error-causes.ts';
 import type { TlsMaterial } from './tls.ts';
 
 export const COMMON_OPTIONS: ChannelOptions = {
@@ -162,7 +163,7 @@ function watch(client: Client, endpoint: Endpoint, { signal, dialTimeoutMs }: Ca
   signal?.addEventListener('abort', onAbort, { once: true });
   const timer = setTimeout(() => {
     if (client.getChannel().getConnectivityState(false) === connectivityState.READY) return;
-    stop(new WardenError('unreachable', `no connection to ${endpoint.url} within ${dialTimeoutMs} ms`));
+    stop(new ConnectionError('dial-timeout', `no connection to ${endpoint.url} within ${dialTimeoutMs} ms`));
   }, dialTimeoutMs);
   return () => {
     clearTimeout(timer);

@@ -3,6 +3,7 @@
  * candidates, because a poor backup is better than none; the manifest lists their drawbacks.
  */
 import { bugAffecting } from '../etcd-bugs.ts';
+import { loadBalancerWarningPrefix } from '../format/released-texts.ts';
 import { hex } from './ids.ts';
 import type { Candidate, ClusterView, MemberStatus } from './types.ts';
 import { statusesOf } from './view.ts';
@@ -48,7 +49,10 @@ function drawbacksOf(status: MemberStatus, { view, statuses, furthest, preferenc
   const noSnapshot = status.role === 'learner' ? bugAffecting('learnerSnapshot', status.version) : undefined;
   if (noSnapshot !== undefined) drawbacks.push({ weight: WEIGHT.cannot, reason: `${who} is a learner: ${noSnapshot}` });
   if (status.balanced === true)
-    drawbacks.push({ weight: 0, reason: `${status.endpoint} is a load balancer: the snapshot may come from another member than ${who}` });
+    drawbacks.push({
+      weight: 0,
+      reason: `${loadBalancerWarningPrefix(status.endpoint)}: the snapshot may come from another member than ${who}`,
+    });
   const lag = furthest - status.raftAppliedIndex;
   if (lag >= MAX_LAG) drawbacks.push({ weight: WEIGHT.lagging, reason: `${who} lags ${lag} raft entries behind` });
   if (!view.quorum) {

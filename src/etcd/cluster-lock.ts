@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { JobContext } from '../context.ts';
 import { asError, WardenError } from '../errors.ts';
 import { command } from '../quote.ts';
+import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { Coordination, Lock, LockResult } from './coordination.ts';
 import { hex } from './ids.ts';
@@ -55,11 +56,6 @@ export interface ClusterLockOptions {
   readonly byHand?: boolean | undefined;
   /** Told for which process this waits. */
   readonly progress?: JobContext['progress'];
-}
-
-/** @param holder from {@link Coordination.lockHolder} */
-export function takesBackup(holder: string): boolean {
-  return holder.includes('(backup of ');
 }
 
 /** For the planner of maintenance. */
@@ -187,7 +183,7 @@ export class ClusterLock {
       });
     }
     if (this.#state.state !== 'without')
-      this.#options.logger.warn({ reason, error: { code, message: reason } }, 'continuing without the lock of the cluster');
+      this.#options.logger.warn({ reason, error: { code, message: reason } }, LOG_MESSAGES.continuingWithoutLock);
     this.#state = { ...this.#state, state: 'without', detail: reason };
   }
 

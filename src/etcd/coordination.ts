@@ -50,6 +50,12 @@ export interface LockOptions {
   readonly outlive?: boolean;
 }
 
+/** Undefined = the key does not exist. */
+export interface Holders {
+  readonly elected: Holder | undefined;
+  readonly lock: Holder | undefined;
+}
+
 export interface Coordination {
   /** Tries once. Use cluster-lock.ts, which knows what to do without the lock. */
   lock(purpose: string, signal?: AbortSignal, options?: LockOptions): Promise<LockResult>;
@@ -58,8 +64,8 @@ export interface Coordination {
    * @throws WardenError when etcd cannot tell
    */
   elected(signal?: AbortSignal): Promise<string | undefined>;
-  /** The process that holds the lock; undefined = none. @throws WardenError when etcd cannot tell */
-  lockHolder(signal?: AbortSignal): Promise<string | undefined>;
+  /** The elected daemon and the lock holder, as stored in etcd. @throws WardenError when etcd cannot tell */
+  holders(signal?: AbortSignal): Promise<Holders>;
   /** @param slot RFC 3339. @throws WardenError when etcd cannot tell */
   slotServed(slot: string, signal?: AbortSignal): Promise<boolean>;
   /** Never replaces a newer slot by an older one. @throws WardenError */
@@ -126,16 +132,22 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
     }
   }
 
-  async function holderOf(key: string, signal: AbortSignal | undefined): Promise<string | undefined> {
-    const found = await new LeasedKey(client, key, value(''), leaderTtlSeconds).read(signal);
-    return found === undefined ? undefined : describeHolder(found);
+  function readHolder(key: string, signal: AbortSignal | undefined): Promise<Holder | undefined> {
+    return new LeasedKey(client, key, value(''), leaderTtlSeconds).read(signal);
   }
-  const elected = (signal?: AbortSignal): Promise<string | undefined> => holderOf(leaderKey, signal);
+
+  async function elected(signal?: AbortSignal): Promise<string | undefined> {
+    const found = await readHolder(leaderKey, signal);
+    return found && describeHolder(found);
+  }
 
   return {
     lock,
     elected,
-    lockHolder: (signal) => holderOf(`${prefix}/lock`, signal),
+    holders: async (signal) => {
+      const [leader, lockHolder] = await Promise.all([readHolder(leaderKey, signal), readHolder(`${prefix}/lock`, signal)]);
+      return { elected: leader, lock: lockHolder };
+    },
     slotServed: async (slot, signal) => served(await readSlot(client, slotKey, signal), slot, Date.now()),
     recordSlot: (slot, id, signal) => recordSlot(client, slotKey, { slot, id, by: holder, at: new Date().toISOString() }, signal),
     identityRevision: (signal) => identityRevision(client, identityKey(prefix), signal),

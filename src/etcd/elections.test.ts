@@ -28,7 +28,9 @@ describe('asking through an election', () => {
       'etcdserver: request timed out, possibly due to previous leader failure',
     ];
     const asked = refusals.map(async (details) => {
-      const { ask, given } = answers(new WardenError('no-quorum', `Maintenance/Alarm at http://m1:2379: ${details}`));
+      const { ask, given } = answers(
+        new WardenError('no-quorum', `Maintenance/Alarm at http://m1:2379: ${details}`, { cause: new Error(details) }),
+      );
       return { answer: await throughElections({ timeoutMs: 5_000, signal: undefined }, ask), given };
     });
     for (const { answer, given } of await Promise.all(asked)) {

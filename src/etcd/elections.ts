@@ -3,7 +3,7 @@
  * through raft. Calls that may be repeated are repeated here within their deadline.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { asError } from '../errors.ts';
+import { upstreamMessage } from './error-causes.ts';
 
 /**
  * From raft.go (ErrProposalDropped: no leader, or a leadership transfer; no release maps it, so it
@@ -15,7 +15,7 @@ const REFUSED_FOR_NOW =
 const PAUSE_MS = 100;
 
 export function refusedForNow(error: unknown): boolean {
-  return REFUSED_FOR_NOW.test(asError(error).message);
+  return REFUSED_FOR_NOW.test(upstreamMessage(error));
 }
 
 export interface Patience {

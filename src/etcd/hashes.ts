@@ -6,6 +6,7 @@ import type { JobContext } from '../context.ts';
 import { errorDetails, WardenError, type ErrorDetails } from '../errors.ts';
 import { bugAffecting } from '../etcd-bugs.ts';
 import { interruption } from './call-errors.ts';
+import { withoutInternalFields } from './error-causes.ts';
 import { withMember } from './member.ts';
 import { askHash } from './member-hash.ts';
 import { compareParts, type DifferentParts } from './parts.ts';
@@ -112,7 +113,8 @@ async function hashOf(
   const { id, endpoint, status, reachable } = voter;
   const known = { id, member: labelOf(voter) };
   const silence = { code: 'unreachable', message: 'it does not answer' } as const;
-  if (endpoint === undefined || status === undefined || !reachable) return { ...known, error: voter.error ?? silence };
+  if (endpoint === undefined || status === undefined || !reachable)
+    return { ...known, error: withoutInternalFields(voter.error ?? silence) };
   try {
     const question = { label: known.member, revision: still ? 0n : revision, timeoutMs };
     const answer = await askHash(access, { ...status, endpoint, memberId: id }, question, context);

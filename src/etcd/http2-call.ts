@@ -77,7 +77,7 @@ export function callStream({ endpoint, tls, method, headers, token, dialTimeoutM
     }
   }
 
-  const dial = setTimeout(() => finish(failure(Code.UNAVAILABLE, `no connection within ${dialTimeoutMs} ms`)), dialTimeoutMs);
+  const dial = setTimeout(() => finish(dialTimeout(dialTimeoutMs)), dialTimeoutMs);
   const pings = keepAlive(session, socket, () => finish(failure(Code.UNAVAILABLE, `no answer to a ping within ${PING_TIMEOUT_MS} ms`)));
   function stopTimers(): void {
     clearTimeout(dial);
@@ -205,4 +205,9 @@ function keepAlive(session: ClientHttp2Session, socket: ContentSocket, dead: () 
 
 export function failure(code: number, details: string): Error {
   return Object.assign(new Error(details), { code, details });
+}
+
+/** `explainCall` turns `dialTimedOut` into a `ConnectionError`. */
+export function dialTimeout(timeoutMs: number): Error {
+  return Object.assign(failure(Code.UNAVAILABLE, `no connection within ${timeoutMs} ms`), { dialTimedOut: true });
 }

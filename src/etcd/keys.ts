@@ -7,6 +7,7 @@ import { parseKeyValue } from '../mvcc/key-value.ts';
 import { keysDenied, tokenRefused } from './call-errors.ts';
 import { TXN } from './codecs.ts';
 import { CoordinationClient } from './coordination-client.ts';
+import { upstreamMessage } from './error-causes.ts';
 import { LEASE_TTL } from './lease-ttl.ts';
 import { RANGE_PAGE } from './range-page.ts';
 import { COMPARE_MOD } from './single-key.ts';
@@ -58,8 +59,8 @@ const TOO_LARGE = /request is too large|too many operations|received message (af
 const REFUSED = /duplicate key|requested lease not found/;
 
 /** Nothing was written, and a smaller transaction may pass. */
-export function refusedForSize({ message }: WardenError): boolean {
-  return TOO_LARGE.test(message);
+export function refusedForSize(error: WardenError): boolean {
+  return TOO_LARGE.test(upstreamMessage(error));
 }
 
 export class KeysClient {
@@ -154,7 +155,8 @@ export class KeysClient {
       return { outcome: reply.succeeded ? 'put' : 'changed' };
     } catch (error) {
       const known = this.#explain(error, 'write');
-      if (UNCLEAR.has(known.code) && !REFUSED.test(known.message) && !refusedForSize(known)) return { outcome: 'unclear', error: known };
+      if (UNCLEAR.has(known.code) && !REFUSED.test(upstreamMessage(known)) && !refusedForSize(known))
+        return { outcome: 'unclear', error: known };
       throw known;
     }
   }
@@ -169,7 +171,7 @@ export class KeysClient {
       const reply = await this.#client.run(`asking for lease ${lease.toString(16)}`, signal, ({ call }) => call(LEASE_TTL, lease));
       return reply.left > 0n;
     } catch (error) {
-      if (asError(error).message.includes('lease not found')) return false;
+      if (upstreamMessage(error).includes('lease not found')) return false;
       throw this.#explain(error, 'read');
     }
   }

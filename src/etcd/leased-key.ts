@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../errors.ts';
 import { LEASE_GRANT, LEASE_KEEP_ALIVE, LEASE_REVOKE } from './codecs.ts';
 import type { Attempt, CoordinationClient } from './coordination-client.ts';
+import { upstreamMessage } from './error-causes.ts';
 import { hex } from './ids.ts';
 import { LEASE_TTL } from './lease-ttl.ts';
 import { readKey, swapKey } from './single-key.ts';
@@ -256,7 +257,7 @@ export class LeasedKey {
       try {
         await call(LEASE_REVOKE, { id: lease });
       } catch (error) {
-        if (!asError(error).message.includes('lease not found')) throw error;
+        if (!upstreamMessage(error).includes('lease not found')) throw error;
       }
     });
   }
@@ -275,7 +276,7 @@ async function grant({ call }: Attempt, lease: bigint, ttlSeconds: number): Prom
     await call(LEASE_GRANT, { id: lease, ttl: BigInt(ttlSeconds) });
   } catch (error) {
     // An earlier attempt granted it, and the answer was lost.
-    if (!asError(error).message.includes('lease already exists')) throw error;
+    if (!upstreamMessage(error).includes('lease already exists')) throw error;
   }
 }
 

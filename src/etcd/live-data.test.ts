@@ -65,7 +65,8 @@ describe('the live data', () => {
     const narrow: Range = async (request) => {
       const page = await whole(request);
       limits.push(request.limit ?? 0n);
-      if (Buffer.concat(page.records).length > 5_000) throw new WardenError('etcd-failed', 'Received message larger than max (9 vs 5)');
+      if (Buffer.concat(page.records).length > 5_000)
+        throw new WardenError('etcd-failed', 'too large', { cause: new Error('Received message larger than max (9 vs 5)') });
       return page;
     };
     expect((await measure(narrow, 1e9)).folders).toEqual({ '/a/': [100, 1700], '/b/': [20, 20 * 1007] });

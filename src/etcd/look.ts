@@ -2,19 +2,20 @@
  * Looks once at a cluster: at its member list, and at the answer of each member. This works without quorum,
  * because members answer Status and the list from memory. A member that is down costs one deadline.
  */
-import { asError, errorDetails, type ErrorDetails, WardenError } from '../errors.ts';
+import { asError, WardenError } from '../errors.ts';
 import { silentLogger, type Logger } from '../telemetry/logger.ts';
 import { isBalancer } from './balancer.ts';
 import { interruption } from './call-errors.ts';
 import { credentialsOf, type Credentials } from './credentials.ts';
 import { whyNotDial } from './endpoint.ts';
+import { memberErrorOf, upstreamMessage } from './error-causes.ts';
 import { hex } from './ids.ts';
 import { listOfLearner } from './learner-list.ts';
 import { clusterThatCounts, distinct, type Identity, explainSilence } from './majority.ts';
 import { MemberClient } from './member.ts';
 import { leadsElsewhere, refuseSeparateEtcds } from './one-etcd.ts';
 import { isLed, isVoter, leaderOf, learnersText } from './quorum.ts';
-import type { ClusterAccess, ClusterView, ListedMember, Member, MemberStatus, Stray } from './types.ts';
+import type { ClusterAccess, ClusterView, ListedMember, Member, MemberError, MemberStatus, Stray } from './types.ts';
 import { labelOf } from './view.ts';
 
 const PEER_PATIENCE_MS = 2_000;
@@ -57,7 +58,7 @@ class Look {
   readonly #clients = new Map<string, MemberClient>();
   readonly #answers = new Map<string, MemberStatus | Error>();
   /** By address: milliseconds of a linearizable read through that voter, or why it failed. */
-  readonly #reads = new Map<string, number | ErrorDetails>();
+  readonly #reads = new Map<string, number | MemberError>();
   readonly #owners = new Map<string, ListedMember>();
   /** Advertised addresses that lead to another etcd with the same cluster id. */
   readonly #separate = new Set<string>();
@@ -117,7 +118,7 @@ class Look {
       strays: this.#strays(clusterId, list),
       silent: this.#credentials.endpoints.flatMap(({ url }) => {
         const answer = this.#answers.get(url);
-        return answer instanceof Error && !this.#owners.has(url) ? [{ endpoint: url, error: errorDetails(answer) }] : [];
+        return answer instanceof Error && !this.#owners.has(url) ? [{ endpoint: url, error: memberErrorOf(answer) }] : [];
       }),
       notes: this.#notes,
     };
@@ -134,7 +135,7 @@ class Look {
     const silence = (await this.#wrongScheme()) ?? explainSilence(name, failures);
     if (silence.code === 'tls-failed') return silence;
     // A refused connection leads to no port at all.
-    const odd = [...this.#answers].find(([, answer]) => answer instanceof WardenError && /protocol/i.test(answer.message))?.[0];
+    const odd = [...this.#answers].find(([, answer]) => answer instanceof WardenError && /protocol/i.test(upstreamMessage(answer)))?.[0];
     if (odd === undefined) return silence;
     const { signal = new AbortController().signal } = this.#options;
     const { clientUrlsBehind } = await import('./peers.ts');
@@ -194,7 +195,7 @@ class Look {
 
   /** Asks no address twice, because without quorum each read costs a deadline. */
   async #agrees({ endpoint }: MemberStatus): Promise<boolean> {
-    const result = this.#reads.get(endpoint) ?? (await this.#client(endpoint).linearizableRead(this.#options.signal).catch(errorDetails));
+    const result = this.#reads.get(endpoint) ?? (await this.#client(endpoint).linearizableRead(this.#options.signal).catch(memberErrorOf));
     this.#reads.set(endpoint, result);
     return typeof result === 'number';
   }
@@ -356,13 +357,14 @@ class Look {
     };
   }
 
-  #whySilent(member: ListedMember, own: readonly string[], silentAt: string | undefined): ErrorDetails {
+  #whySilent(member: ListedMember, own: readonly string[], silentAt: string | undefined): MemberError {
     if (member.name === '') return { code: 'unreachable', message: 'it was added, but has never been started' };
-    if (silentAt !== undefined) return errorDetails(this.#answers.get(silentAt));
+    if (silentAt !== undefined) return memberErrorOf(this.#answers.get(silentAt));
     const unknown = own.flatMap((url) => this.#unknown.get(url)?.refusal ?? [])[0];
-    if (unknown !== undefined) return errorDetails(unknown);
+    if (unknown !== undefined) return memberErrorOf(unknown);
     const elsewhere = own.find((url) => this.#answers.has(url));
-    if (elsewhere !== undefined) return { code: 'unreachable', message: `another member answers at ${elsewhere}` };
+    if (elsewhere !== undefined)
+      return { code: 'unreachable', message: `another member answers at ${elsewhere}`, otherMemberAt: elsewhere };
     return {
       code: 'unreachable',
       message: 'it advertises no address that can be reached from here',

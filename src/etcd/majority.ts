@@ -1,5 +1,6 @@
 /** Which cluster counts when the endpoints of a configuration belong to several. */
 import { WardenError } from '../errors.ts';
+import { EndpointsError } from './error-causes.ts';
 import { hex } from './ids.ts';
 import type { Role } from './types.ts';
 
@@ -67,7 +68,7 @@ export function explainSilence(name: string, failures: readonly Error[]): Warden
     telling.code === 'unreachable'
       ? 'check that etcd runs, and that --endpoints or `endpoints` in the configuration name client addresses (port 2379), not peer addresses; after a restart, etcd answers clients only once a majority of the members runs'
       : undefined;
-  return new WardenError(telling.code, `cannot ask any member of ${name}: ${messages.join('; ')}`, {
+  return new EndpointsError(telling.code, `cannot ask any member of ${name}: ${messages.join('; ')}`, errors, {
     hint: telling.hint ?? hint,
     cause: telling,
   });

@@ -11,6 +11,7 @@ import * as calls from './codecs.ts';
 import { type Credentials, credentialsOf } from './credentials.ts';
 import { throughElections } from './elections.ts';
 import type { Endpoint } from './endpoint.ts';
+import { upstreamMessage } from './error-causes.ts';
 import { hex } from './ids.ts';
 import { LEASE_TTL, type LeaseTtl } from './lease-ttl.ts';
 import type { Claim, Identity } from './majority.ts';
@@ -205,9 +206,9 @@ export class MemberClient {
       await this.#call(calls.MOVE_LEADER, { targetId: memberId }, signal, timeoutMs);
     } catch (error) {
       if (!(error instanceof WardenError)) throw error;
-      if (/etcdserver: not leader/.test(error.message))
+      if (/etcdserver: not leader/.test(upstreamMessage(error)))
         throw new WardenError('refused', `${this.endpoint} does not lead, so it cannot hand over to ${hex(memberId)}`, { cause: error });
-      if (error.code !== 'timeout' && !/leader transfer/.test(error.message)) throw error;
+      if (error.code !== 'timeout' && !/leader transfer/.test(upstreamMessage(error))) throw error;
       const { leader } = await this.status(signal);
       if (leader === memberId) return;
       const who = leader === 0n ? 'knows no leader' : `names ${hex(leader)} as the leader`;

@@ -78,6 +78,16 @@ export interface MemberList {
   readonly members: readonly ListedMember[];
 }
 
+/** `refused`: nothing listens on the port. `dial-timeout`: no connection was established in time. */
+export type ConnectionFailure = 'refused' | 'dial-timeout';
+
+/** The fields beyond {@link ErrorDetails} are internal: do not spread this into JSON output. */
+export interface MemberError extends ErrorDetails {
+  readonly connection?: ConnectionFailure;
+  /** The advertised address of this member at which a different member responds. */
+  readonly otherMemberAt?: string;
+}
+
 /** An entry of the member list, with the state of the process behind it. */
 export interface Member extends ListedMember {
   readonly started: boolean;
@@ -87,7 +97,7 @@ export interface Member extends ListedMember {
   /** The address where it was asked; undefined when none of its addresses may be dialled. */
   readonly askedAt: string | undefined;
   /** Why the member does not answer, or why a linearizable read through it failed. */
-  readonly error: ErrorDetails | undefined;
+  readonly error: MemberError | undefined;
   /**
    * Milliseconds of a linearizable read through the member, which proves that it takes part in the
    * quorum. Learners answer none.
@@ -130,7 +140,7 @@ export interface ClusterView {
   readonly alarms: readonly Alarm[];
   readonly strays: readonly Stray[];
   /** Configured endpoints that do not answer, and that no listed member advertises. */
-  readonly silent: readonly { readonly endpoint: string; readonly error: ErrorDetails }[];
+  readonly silent: readonly { readonly endpoint: string; readonly error: MemberError }[];
   /** Other remarks for people, for example addresses that were not asked. */
   readonly notes: readonly string[];
 }

@@ -1,15 +1,14 @@
-import type { ErrorDetails } from '../errors.ts';
 import { hex } from './ids.ts';
-import type { ClusterView, ListedMember, MemberStatus, Stray } from './types.ts';
+import type { ClusterView, ListedMember, MemberError, MemberStatus, Stray } from './types.ts';
 
 /** The machine refuses connections, so no etcd runs. A frozen one accepts them or swallows them. */
-export function isStopped(error: Pick<ErrorDetails, 'code' | 'message'> | undefined): boolean {
-  return error?.code === 'unreachable' && error.message.includes('ECONNREFUSED');
+export function isStopped(error: MemberError | undefined): boolean {
+  return error?.connection === 'refused';
 }
 
 /** The time limit for connections has passed. */
-export function isLateConnection({ code, message }: Pick<ErrorDetails, 'code' | 'message'>): boolean {
-  return code === 'unreachable' && /no connection (to \S+ )?within \d+ ms/.test(message);
+export function isLateConnection(error: MemberError): boolean {
+  return error.connection === 'dial-timeout';
 }
 
 export interface Absent {

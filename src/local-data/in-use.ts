@@ -13,12 +13,27 @@ const FLOCK_TIMEOUT_MS = 5_000;
 /** Exit code of flock(1) when another process holds the lock. Other codes are errors. */
 const HELD = 1;
 
-/** @returns text for an error, such as `process 123 (etcd) has .../db open`; undefined when no process was found */
+export interface UsingProcess {
+  /** Text for an error, such as `process 123 (etcd) has .../db open`. */
+  readonly description: string;
+  /** Undefined if /proc does not show the process. */
+  readonly pid?: string;
+}
+
+/** @returns the description of {@link identifyProcessUsing} */
 export async function findProcessUsing(folders: readonly string[], signal: AbortSignal): Promise<string | undefined> {
+  return (await identifyProcessUsing(folders, signal))?.description;
+}
+
+/** @returns undefined when no process was found */
+export async function identifyProcessUsing(folders: readonly string[], signal: AbortSignal): Promise<UsingProcess | undefined> {
   const files = (await Promise.all(folders.map(lockedByEtcd))).flat();
   // They are read quickly, and name nearly every etcd.
   const { named, unnamed } = await locksOn(files);
-  return named ?? (await openFileIn(folders, signal)) ?? unnamed ?? (await heldByFlock(files, signal));
+  const identified = named ?? (await openFileIn(folders, signal));
+  if (identified !== undefined) return identified;
+  const description = unnamed ?? (await heldByFlock(files, signal));
+  return description === undefined ? undefined : { description };
 }
 
 async function lockedByEtcd(folder: string): Promise<readonly string[]> {
@@ -37,7 +52,7 @@ export function parseLocks(text: string): readonly { readonly pid: string; reado
 }
 
 /** `unnamed`: an OFD lock, or one of a process that has ended and lives on in its children. */
-async function locksOn(files: readonly string[]): Promise<{ readonly named?: string; readonly unnamed?: string }> {
+async function locksOn(files: readonly string[]): Promise<{ readonly named?: UsingProcess; readonly unnamed?: string }> {
   const locks = parseLocks(await readFile('/proc/locks', 'utf8').catch(() => ''));
   if (locks.length === 0) return {};
   const mounts = await readMounts();
@@ -50,7 +65,7 @@ async function locksOn(files: readonly string[]): Promise<{ readonly named?: str
     const lock = locks.find(({ file }) => names.includes(file));
     if (lock === undefined) continue;
     const name = await nameOf(lock.pid);
-    if (name !== '') return { named: `process ${lock.pid} (${name}) has ${path} open` };
+    if (name !== '') return { named: { pid: lock.pid, description: `process ${lock.pid} (${name}) has ${path} open` } };
     unnamed ??= `a process holds a lock on ${path}`;
   }
   return unnamed === undefined ? {} : { unnamed };
@@ -64,12 +79,13 @@ function deviceOf(dev: number): string {
   return formatDevice(Number(major), Number(minor & 0xffffffffn));
 }
 
-async function openFileIn(folders: readonly string[], signal: AbortSignal): Promise<string | undefined> {
+async function openFileIn(folders: readonly string[], signal: AbortSignal): Promise<UsingProcess | undefined> {
   const pids = (await readdir('/proc').catch(() => [])).filter((name) => /^\d+$/.test(name) && name !== String(process.pid));
   for (const pid of pids) {
     signal.throwIfAborted();
     const within = openFilesOf(pid).filter(({ path }) => folders.some((folder) => isWithin(path, folder)));
-    for (const file of within) if (await isOurs(file)) return `process ${pid} (${await nameOf(pid)}) has ${file.path} open`;
+    for (const file of within)
+      if (await isOurs(file)) return { pid, description: `process ${pid} (${await nameOf(pid)}) has ${file.path} open` };
   }
   return undefined;
 }

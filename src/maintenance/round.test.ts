@@ -192,7 +192,7 @@ describe.concurrent('a round with an unexpected result', () => {
     const played = playedCluster(1);
     let dead = false;
     played.onLook = () => {
-      if (dead) throw new WardenError('unreachable', 'no member can be asked: Maintenance/Status did not answer within 2000 ms');
+      if (dead) throw new WardenError('unreachable', 'no member responds', { cause: new WardenError('timeout', 'late') });
     };
     played.onDefrag = async (_, well) => {
       dead = true;

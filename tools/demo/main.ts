@@ -7,6 +7,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
+import { LOG_MESSAGES } from '../../src/telemetry/log-messages.ts';
 import { startAzurite, type Azurite } from '../../test/support/azurite.ts';
 import { startCluster, type Cluster } from '../../test/support/cluster.ts';
 import { patiently } from '../../test/support/elections.ts';
@@ -89,7 +90,7 @@ async function perform(options: Options, folder: string, signal: AbortSignal, re
   const daemon = startDaemon(config.path, signal);
   releasers.push(() => daemon.stop());
   narrate(daemon);
-  const first = await daemon.next('backup published');
+  const first = await daemon.next(LOG_MESSAGES.backupPublished);
   say(`the manifest was written last: until then, nothing of ${word(first, 'id')} was visible`);
 
   await outOfSpace(cluster, writer, daemon, config, signal);
@@ -98,7 +99,7 @@ async function perform(options: Options, folder: string, signal: AbortSignal, re
   const victim = await cluster.leader();
   say(`kill -9 of ${victim.name}, which leads`);
   await victim.kill('SIGKILL');
-  await daemon.next('backup published');
+  await daemon.next(LOG_MESSAGES.backupPublished);
   say('the cluster has lost its leader and still got its backup');
 
   await show(['list'], config, signal);
@@ -120,7 +121,7 @@ async function perform(options: Options, folder: string, signal: AbortSignal, re
 /** Somebody writes too much; the daemon notices and cures it, while the other writers try again and again. */
 async function outOfSpace(cluster: Cluster, writer: Writer, daemon: DaemonProcess, config: DemoConfig, signal: AbortSignal): Promise<void> {
   title('A controller gone wild writes the same ten objects again and again, until etcd accepts no more writes');
-  const cured = daemon.next('NOSPACE disarmed');
+  const cured = daemon.next(LOG_MESSAGES.noSpaceDisarmed);
   const writes = await writeUntilRefused(cluster);
   say(
     `NOSPACE is armed after ${writes} writes: the database has reached its quota of ${QUOTA_BYTES / 1024 / 1024} MiB, every write is refused`,
@@ -204,7 +205,7 @@ async function heldBackup(daemon: DaemonProcess, config: DemoConfig, signal: Abo
         () => true,
         () => false,
       ),
-      daemon.next('key index built'),
+      daemon.next(LOG_MESSAGES.keyIndexBuilt),
     ]);
     signal.throwIfAborted();
     if (held) return id;
@@ -215,7 +216,7 @@ async function heldBackup(daemon: DaemonProcess, config: DemoConfig, signal: Abo
 async function backupSince(since: number, daemon: DaemonProcess): Promise<string> {
   const least = new Date(since).toISOString().replaceAll(/[-:.]/g, '');
   for (;;) {
-    const id = word(await daemon.next('backup published'), 'id');
+    const id = word(await daemon.next(LOG_MESSAGES.backupPublished), 'id');
     if (id > least) return id;
   }
 }
@@ -330,34 +331,34 @@ function narrate(daemon: DaemonProcess): void {
 
 function inWords(line: LogLine): string | undefined {
   switch (line.message) {
-    case 'member chosen':
+    case LOG_MESSAGES.memberChosen:
       return `${word(line, 'role')} found: ${word(line, 'member')} at revision ${word(line, 'revision')}`;
-    case 'snapshot checked':
+    case LOG_MESSAGES.snapshotChecked:
       return `snapshot taken and checked: length and SHA-256 are right, revision ${word(line, 'revision')} read from the file (${kilobytes(line['bytes'])} in ${word(line, 'streamMs')} ms)`;
-    case 'backup published':
+    case LOG_MESSAGES.backupPublished:
       return `published: ${word(line, 'id')}, ${kilobytes(line['storedBytes'])} stored, on every store it was meant for: ${line['outcome'] === 'complete' ? 'yes' : 'no'}, ${provenance(line['provedBy'])}`;
-    case 'backup removed':
+    case LOG_MESSAGES.backupRemoved:
       return `pruned from ${word(line, 'store')}: ${word(line, 'id')} (${(line['reasons'] as readonly string[]).join('; ')})`;
-    case 'the slot was not recorded in etcd':
+    case LOG_MESSAGES.slotNotRecorded:
       return 'the backup goes on, although etcd refuses the record of this slot';
-    case 'continuing without the lock of the cluster':
+    case LOG_MESSAGES.continuingWithoutLock:
       return 'etcd grants no lock now either; the elected daemon goes on without one';
-    case 'compacted':
+    case LOG_MESSAGES.compacted:
       return `compacted: the history before revision ${word(line, 'revision')} is gone`;
-    case 'defragmenting a member':
+    case LOG_MESSAGES.defragStarted:
       return `${word(line, 'member')} is defragmented, which should freeze it for about ${word(line, 'predictedMs')} ms`;
-    case 'a member was defragmented':
+    case LOG_MESSAGES.defragFinished:
       return `${word(line, 'member')} answers again after ${word(line, 'tookMs')} ms: ${kilobytes(line['before'])} before, ${kilobytes(line['after'])} now`;
-    case 'leadership moved':
+    case LOG_MESSAGES.leadershipMoved:
       return `${word(line, 'from')} led until now; ${word(line, 'to')} leads from here on, so that no write waits for a frozen leader`;
-    case 'NOSPACE disarmed':
+    case LOG_MESSAGES.noSpaceDisarmed:
       return 'every member is well below its quota: NOSPACE is disarmed, and a key of our own was put to prove it';
-    case 'maintenance is refused':
+    case LOG_MESSAGES.maintenanceRefused:
       return `nothing is defragmented: ${(line['refusals'] as readonly { message: string }[]).map(({ message }) => message).join('; ')}`;
     // At this pace a slot now and then finds the backup before it still at work; the daemon counts that, the story need not.
-    case 'a scheduled backup is skipped because the previous one still runs':
+    case LOG_MESSAGES.backupSkipped:
     // The demo itself stops the daemon.
-    case 'the backup was stopped':
+    case LOG_MESSAGES.backupStopped:
       return undefined;
     default:
       return line.level === 'warn' || line.level === 'error' ? `the daemon says: ${line.message}` : undefined;

@@ -11,6 +11,7 @@ import type { ActionResult, RoundResult, Sight } from '../../maintenance/types.t
 import { command } from '../../quote.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { confirm } from '../output/ask.ts';
+import { hintLine } from '../output/hint.ts';
 import { pick } from '../output/json.ts';
 import { rulesTable } from '../output/rules.ts';
 import { type Column, table } from '../output/table.ts';
@@ -143,7 +144,7 @@ function cureText(request: MaintainRequest, sight: Sight, policy: Policy): Text 
       : way.kind === 'decision' && way.refusals[0]?.message;
   return [
     'warning: NOSPACE is armed, so etcd accepts no writes. This command does not change that',
-    hint !== false && hint !== undefined && `hint: ${hint}`,
+    hint !== false && hint !== undefined && hintLine(hint),
   ];
 }
 
@@ -216,7 +217,7 @@ function roundText({ cluster, outcome, actions, plan, failure }: RoundResult): T
   return [
     table(COLUMNS, actions),
     `cluster ${cluster}: ${[OUTCOMES[outcome], ...summary].join('; ')}`,
-    failure !== undefined && [`${failure.code}: ${failure.message}`, failure.hint !== undefined && `hint: ${failure.hint}`],
+    failure !== undefined && [`${failure.code}: ${failure.message}`, failure.hint !== undefined && hintLine(failure.hint)],
     // After a failure, the last plan is out of date.
     outcome !== 'failed' && refusalsText(refusals, outcome === 'refused' ? 'refused' : 'left out'),
   ];

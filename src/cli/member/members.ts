@@ -68,7 +68,7 @@ export function membersText(view: ClusterView): Text {
       ...members.flatMap((member) => {
         const { error } = member;
         // The line about the stray says more.
-        const known = error === undefined || strays.some(({ endpoint }) => error.message.endsWith(` at ${endpoint}`));
+        const known = error === undefined || strays.some(({ endpoint }) => endpoint === error.otherMemberAt);
         return known ? [] : [`${labelOf(member)}: ${error.message}`];
       }),
       ...alarms.map(({ type, memberId }) => `${type} is armed${alarmedText(view, memberId)}`),

@@ -1,5 +1,6 @@
 /** How a command reports that it failed. */
 import { asError, type ErrorCode, ERRORS, WardenError } from '../../errors.ts';
+import { hintLine } from './hint.ts';
 import { jsonText } from './json.ts';
 import type { Output } from './terminal.ts';
 import { printable } from './text.ts';
@@ -22,7 +23,7 @@ export function describeFailure(thrown: unknown): Failure {
   return {
     exitCode: ERRORS[code].exit,
     json: { error: { code, message, hint, problems } },
-    text: [...lines, ...(hint === undefined ? [] : [`hint: ${hint}`])].map(printable).join('\n'),
+    text: [...lines, ...(hint === undefined ? [] : [hintLine(hint)])].map(printable).join('\n'),
   };
 }
 

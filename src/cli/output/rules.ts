@@ -1,4 +1,5 @@
 /** Rules that were checked before a change of the cluster, for maintenance and membership. */
+import { hintLine } from './hint.ts';
 import { type Column, table } from './table.ts';
 import type { Text } from './text.ts';
 
@@ -14,7 +15,7 @@ export function rulesText<Rule extends CheckedRule>(rules: readonly Rule[], labe
   return rules.map((rule, at) => {
     const { hint } = rule;
     const repeated = rules.slice(at + 1).some((later) => later.hint === hint);
-    return [`${label(rule)} (${rule.rule}): ${aboutMember(rule)}`, hint !== undefined && !repeated && `hint: ${hint}`];
+    return [`${label(rule)} (${rule.rule}): ${aboutMember(rule)}`, hint !== undefined && !repeated && hintLine(hint)];
   });
 }
 

@@ -8,6 +8,7 @@ import type { Newer } from '../../restore/preview/newer.ts';
 import type { Part, Preview, Present } from '../../restore/preview/preview.ts';
 import { FATES, type Fate, type Group, type Restless, total } from '../../restore/preview/tally.ts';
 import { durationOption, numberOption, textOption } from '../options.ts';
+import { hintLine } from '../output/hint.ts';
 import { nullable } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import { count, indented, render, type Text, verbatim } from '../output/text.ts';
@@ -90,7 +91,7 @@ function headline({ ageMs, time, compared, error }: Preview): Text {
     const other = 'Name the data directory of a stopped member on this machine with --data-dir';
     // A hint can be a command, which no line break may cut.
     if (hint !== undefined)
-      return [why, (width, edit) => render(verbatim(edit(`hint: ${hint}`)), width), `${other}, to compare with that one instead.`];
+      return [why, (width, edit) => render(verbatim(edit(hintLine(hint))), width), `${other}, to compare with that one instead.`];
     return `${why} ${other}. If the cluster runs at another address, name that in the configuration file or with --endpoints.`;
   }
   const undone = compared.groups.reduce((sum, group) => sum + total(group), 0);

@@ -5,7 +5,7 @@ import { addAbortSignal } from 'node:stream';
 import { readFailure, toUtf8 } from '../../config/files.ts';
 import { flagName } from '../../config/option.ts';
 import { OPTIONS } from '../../config/options.ts';
-import type { StoreConfig } from '../../config/types.ts';
+import type { Secret, StoreConfig } from '../../config/types.ts';
 import { storeFlags } from '../../doctor/rolling/store-flags.ts';
 import { usageError } from '../../errors.ts';
 import { partOf, listOf, textOf } from '../../kubernetes/manifest-draft.ts';
@@ -207,8 +207,8 @@ function configuredFlags(stores: readonly StoreConfig[]): string[] {
   const keys = stores.flatMap((store) => {
     const values = new Map<string, unknown>(Object.entries(store));
     return OPTIONS[store.type].flatMap((option) => {
-      const secret = values.get(option.path) as { readonly origin?: string } | undefined;
-      const path = option.format === 'secret' ? /^file (.+)$/s.exec(secret?.origin ?? '')?.[1] : undefined;
+      const secret = values.get(option.path) as Secret | undefined;
+      const path = option.format === 'secret' ? secret?.file : undefined;
       return path === undefined || option.flag === undefined ? [] : [`--${option.flag}-file`, path];
     });
   });

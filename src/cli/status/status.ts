@@ -17,6 +17,7 @@ import { processesGivenUp } from '../../store/local/given-up.ts';
 import { stepJson } from '../../step.ts';
 import { clusterOf, withStores } from '../../store/stores.ts';
 import { catalogJson } from '../output/backups.ts';
+import { hintLine } from '../output/hint.ts';
 import { nullable } from '../output/json.ts';
 import { nextRuns, nextRunsText } from '../output/next-runs.ts';
 import { labelled, type Text } from '../output/text.ts';
@@ -24,7 +25,7 @@ import { changesRemarks, windowText } from '../output/window.ts';
 import { chosenCluster, clusterIn, requireStore } from '../selection.ts';
 import type { Answer, Invocation } from '../verb.ts';
 import { type ClusterReport, clusterText, leaderChangesOf, reportCluster, unhealthyMembers } from './cluster.ts';
-import { firstBackupSince, workOn, workText } from './work.ts';
+import { describeWork, firstBackupSince, workOn, workText } from './work.ts';
 import { findingsJson, findingsText, type Fault } from './findings-text.ts';
 import { backupFindings, clusterFindings, quotaFindings } from './findings.ts';
 import { maintenanceJson, maintenanceText } from './maintenance.ts';
@@ -120,7 +121,7 @@ export async function status(invocation: Invocation): Promise<Answer> {
       maintenance: maintenanceJson(maintenance, outlook),
       ...(writer && { largestWriter: writer.json }),
       schedule: schedule ?? null,
-      work: work && nullable({ ...work }),
+      work: work && nullable(describeWork(work)),
       protection:
         catalog instanceof Error
           ? { error: catalog.message }
@@ -165,7 +166,7 @@ function hasWatched({ config: { watched }, selected: { cluster } }: LoadedConfig
 }
 
 function errorText(subject: string, error: Error): Text {
-  return [`${subject}: ${error.message}`, error instanceof WardenError && error.hint !== undefined && `hint: ${error.hint}`];
+  return [`${subject}: ${error.message}`, error instanceof WardenError && error.hint !== undefined && hintLine(error.hint)];
 }
 
 /** Without a configuration file, no daemon follows the default schedule. */

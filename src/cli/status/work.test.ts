@@ -1,15 +1,17 @@
 import { expect, test } from 'vitest';
+import type { Holder } from '../../etcd/leased-key.ts';
+import { backupLockPurpose } from '../../format/released-texts.ts';
 import { firstBackupSince } from './work.ts';
 
 const NOW = Date.parse('2026-11-22T12:00:00Z');
-const at = (time: string, purpose: string): string => `host pid 7 abc (${purpose}) since 2026-11-22T${time}Z`;
-const since = (elected?: string, lock?: string): string | undefined => {
+const at = (time: string, purpose: string): Holder => ({ holder: 'host pid 7', purpose, since: `2026-11-22T${time}Z` });
+const since = (elected?: Holder, lock?: Holder): string | undefined => {
   const ms = firstBackupSince({ elected, lock, error: undefined }, NOW);
   return ms === undefined ? undefined : new Date(ms).toISOString().slice(11, 19);
 };
 
 test('the first backup is under way if a process takes it, or a daemon was just elected', () => {
-  expect(since(at('08:00:00.000', 'daemon'), at('11:59:00.000', 'backup of main'))).toBe('11:59:00');
+  expect(since(at('08:00:00.000', 'daemon'), at('11:59:00.000', backupLockPurpose('main')))).toBe('11:59:00');
   expect(since(at('11:59:30.000', 'daemon'))).toBe('11:59:30');
   expect(since(at('12:00:30.000', 'daemon'))).toBe('12:00:00');
 });

@@ -3,16 +3,17 @@ import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { accessOf, insteadOfLearners } from '../../etcd/access.ts';
-import { takesBackup } from '../../etcd/cluster-lock.ts';
 import { openCoordination } from '../../etcd/coordination.ts';
+import { describeHolder, type Holder } from '../../etcd/leased-key.ts';
 import type { ClusterView } from '../../etcd/types.ts';
+import { isBackupLockPurpose } from '../../format/released-texts.ts';
 import type { Text } from '../output/text.ts';
 
 export interface WorkReport {
   /** The daemon that runs the schedule. */
-  readonly elected: string | undefined;
+  readonly elected: Holder | undefined;
   /** The process that holds the lock, for example for a backup or a defragmentation. */
-  readonly lock: string | undefined;
+  readonly lock: Holder | undefined;
   /** Why these are unknown. */
   readonly error: string | undefined;
 }
@@ -35,8 +36,7 @@ export async function workOn(
   const limit = AbortSignal.timeout(ANSWER_MS);
   const inTime = AbortSignal.any([signal, limit]);
   try {
-    const [elected, lock] = await Promise.all([coordination.elected(inTime), coordination.lockHolder(inTime)]);
-    return { elected, lock, error: undefined };
+    return { ...(await coordination.holders(inTime)), error: undefined };
   } catch (error) {
     signal.throwIfAborted();
     const reason = limit.aborted ? `etcd did not answer within ${ANSWER_MS / 1000} s` : asError(error).message;
@@ -54,17 +54,23 @@ const STARTING_MS = 2 * 60_000;
  * Undefined: neither is known.
  */
 export function firstBackupSince({ elected, lock }: WorkReport, nowMs: number): number | undefined {
-  const sinceOf = (holder: string | undefined): number | undefined => {
-    const sinceMs = Date.parse(/ since (\S+)$/.exec(holder ?? '')?.[1] ?? '');
+  const sinceOf = (holder: Holder | undefined): number | undefined => {
+    const sinceMs = Date.parse(holder?.since ?? '');
     return Number.isNaN(sinceMs) ? undefined : Math.min(sinceMs, nowMs);
   };
-  if (lock !== undefined && takesBackup(lock)) return sinceOf(lock);
+  if (lock !== undefined && isBackupLockPurpose(lock.purpose)) return sinceOf(lock);
   const electedMs = sinceOf(elected);
   return electedMs !== undefined && nowMs - electedMs < STARTING_MS ? electedMs : undefined;
 }
 
+/** The fields of docs/json.md. */
+export function describeWork({ elected, lock, error }: WorkReport): Record<keyof WorkReport, string | undefined> {
+  return { elected: elected && describeHolder(elected), lock: lock && describeHolder(lock), error };
+}
+
 /** @param isScheduled a daemon should run */
-export function workText({ elected, lock, error }: WorkReport, isScheduled: boolean): Text {
+export function workText(work: WorkReport, isScheduled: boolean): Text {
+  const { elected, lock, error } = describeWork(work);
   if (error !== undefined) return isScheduled && `daemon: unknown: ${error}`;
   const none =
     'NONE IS ELECTED. Unless one has just started, no backup is taken by schedule: start `etcd-warden run`, or let a timer run `etcd-warden backup`';

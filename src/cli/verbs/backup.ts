@@ -8,6 +8,7 @@ import { needsInWords } from '../../kubernetes/encryption/words.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { ETCD_FLAGS, RETENTION_FLAGS } from '../flags.ts';
 import { textOption } from '../options.ts';
+import { hintLine } from '../output/hint.ts';
 import { indented, type Text } from '../output/text.ts';
 import { printNote } from '../output/terminal.ts';
 import { chosenCluster, requireStore } from '../selection.ts';
@@ -166,7 +167,7 @@ function backupText(result: BackupResult, unmade: readonly string[]): Text {
         proofText(result),
         result.stores.map(({ store, outcome: stored, error }) => [
           `${store}: ${stored === 'stored' ? `stored and confirmed${unmade.includes(store) ? ' in a new folder' : ''}` : `FAILED: ${error?.message}`}`,
-          error?.hint !== undefined && `  hint: ${error.hint}`,
+          error?.hint !== undefined && `  ${hintLine(error.hint)}`,
         ]),
         result.files !== undefined && `${result.files.count} files and folders of this machine stored beside it`,
         keys.length > 0 && `keys of the API server: ${needsInWords({ ...kubernetes, keys }).join('; ')}`,

@@ -1,5 +1,6 @@
 import { usageError } from '../../errors.ts';
 import type { TriedStore } from '../../store/try-stores.ts';
+import { hintLine } from '../output/hint.ts';
 import { type Text, verbatim } from '../output/text.ts';
 import type { Answer, Invocation, Verb } from '../verb.ts';
 
@@ -64,7 +65,7 @@ function triedText({ store, location, done, error, remarks }: TriedStore): Text 
     error === undefined
       ? `${store} (${location}): works; ${done.includes('write') ? 'a small object was written, read, listed and deleted' : 'it was listed'}`
       : `${store} (${location}): FAILED${done.length === 0 ? '' : ` after ${done.join(', ')}`}: ${error.message}`,
-    error?.hint !== undefined && `hint: ${error.hint}`,
+    error?.hint !== undefined && hintLine(error.hint),
     remarks.map(({ message }) => `warning: ${message}`),
   ];
 }

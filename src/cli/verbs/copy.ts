@@ -5,6 +5,7 @@ import { usageError } from '../../errors.ts';
 import { IMPORTED_LINEAGE } from '../../format/ids.ts';
 import type { Store } from '../../store/types.ts';
 import { commonExitCode } from '../output/failure.ts';
+import { hintLine } from '../output/hint.ts';
 import { type Column, table } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
 import { clusterIn, clusterSettings, withCopyStores } from '../selection.ts';
@@ -54,7 +55,7 @@ export const verb: Verb = {
       return {
         exitCode: commonExitCode(lines.map(({ error }) => error?.code)),
         json: { cluster, results: lines },
-        text: lines.length === 0 ? 'nothing is missing' : [table(COLUMNS, lines), hints.map((hint) => `hint: ${hint}`)],
+        text: lines.length === 0 ? 'nothing is missing' : [table(COLUMNS, lines), hints.map((hint) => hintLine(hint))],
       };
     });
   },

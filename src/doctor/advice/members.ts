@@ -15,10 +15,9 @@ import { placeOf } from '../rolling/access.ts';
 import { type Adviser, type AdviceFacts, withoutLock } from './types.ts';
 
 /** Nothing else is possible without a quorum, so only what ends this state counts. */
-export const quorumSteps: Adviser = ({ measured }, facts) => {
+export const quorumSteps: Adviser = ({ measured, summary = measured }, facts) => {
   const { view } = facts;
-  // After the colon follow the errors of all endpoints.
-  if (view === undefined) return [startAll(measured.split(': ')[0] ?? measured, facts), ...restoreStep(facts)];
+  if (view === undefined) return [startAll(summary, facts), ...restoreStep(facts)];
   // Then only members that answer are known, and their number says nothing about a majority.
   if (view.listed === undefined && view.silent.length > 0) return [silentStep(view), ...restoreStep(facts)];
   const voters = votersOf(view).toSorted(byName);

@@ -4,6 +4,7 @@
  */
 import { formatDurationShort } from '../../config/units.ts';
 import { command as shellCommand } from '../../quote.ts';
+import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import type { Finding } from '../types.ts';
 import { judgeDrills } from './drills.ts';
 import { failureText, type BackupFacts, type SurveyedStores } from './facts.ts';
@@ -52,7 +53,10 @@ export function judgeBackups(facts: BackupFacts, nowMs: number): Finding[] {
     findings.push({
       code: 'generation-unaccepted',
       measured: `the stored backups are not of this cluster: ${foreign}`,
-      remedy: 'If you restored or rebuilt the cluster, run `etcd-warden accept-cluster`. Otherwise correct the endpoints or the store.',
+      ...remedyWithNote(
+        'If you restored or rebuilt the cluster, run `etcd-warden accept-cluster`.',
+        'Otherwise correct the endpoints or the store.',
+      ),
     });
   return [...findings, ...judgeProof(facts, nowMs), ...judgeSignatures(survey), ...judgeAttempts(facts)];
 }

@@ -1,5 +1,6 @@
 /** Judges certificates by their dates. Pure. */
 import { formatDurationShort } from '../../config/units.ts';
+import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import type { CertificateKind, Finding } from '../types.ts';
 import { platformOf, renewalOf } from './renewal.ts';
 import type { SeenCertificate } from './types.ts';
@@ -55,10 +56,10 @@ function isOnlyOurView(code: Code, certificates: readonly SeenCertificate[]): bo
   return code === 'certificate-unfit' && certificates.every(({ member }) => member === undefined);
 }
 
-const OUR_SETTINGS = {
-  remedy:
-    'Correct the settings of etcd-warden: `tls.caFile` (--cacert) needs the authority that signed the certificate, and `endpoints` a name or an address from it, or `tls.serverName` (--tls-server-name) such a name. Issue a new certificate only if other clients refuse this one too.',
-};
+const OUR_SETTINGS = remedyWithNote(
+  'Correct the settings of etcd-warden: `tls.caFile` (--cacert) needs the authority that signed the certificate, and `endpoints` a name or an address from it, or `tls.serverName` (--tls-server-name) such a name.',
+  'Issue a new certificate only if other clients refuse this one too.',
+);
 
 export function expiriesOf(seen: readonly SeenCertificate[]): Partial<Record<CertificateKind, number>> {
   const first: Partial<Record<CertificateKind, number>> = {};

@@ -6,13 +6,14 @@
 import { K3S, RKE2 } from '../../platform/rancher.ts';
 import { command } from '../../quote.ts';
 import type { Step } from '../../step.ts';
+import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import type { Finding } from '../types.ts';
 import type { SeenCertificate } from './types.ts';
 
 /** `rancher`: RKE2 or k3s. */
 export type Issuer = 'kubeadm' | 'rke2' | 'k3s' | 'rancher' | undefined;
 
-type Remedy = Pick<Finding, 'remedy' | 'steps'>;
+type Remedy = Pick<Finding, 'remedy' | 'remedyParts' | 'steps'>;
 
 /**
  * Certificates show who issued them, also when etcd-warden runs on another machine. kubeadm names
@@ -41,22 +42,29 @@ export function renewalOf(
     [...machines].map(([member, ports]) => ({ title, where: whereOf(member, ports), commands: commandsOf(ports) }));
   if (platform === 'kubeadm')
     return {
-      remedy: `Renew the certificates with kubeadm${when}. etcd needs no restart, because it reads the files at each new connection.`,
+      ...remedyWithNote(
+        `Renew the certificates with kubeadm${when}.`,
+        'etcd needs no restart, because it reads the files at each new connection.',
+      ),
       steps: steps('renew the certificates of etcd', (ports) =>
         [...new Set(ports.map(({ kind }) => kind))].map((kind) => `kubeadm certs renew ${kind === 'peer' ? 'etcd-peer' : 'etcd-server'}`),
       ),
     };
   if (platform !== undefined)
     return {
-      remedy: `Restart ${productOf(platform)} on one server after the other${when}. At its start it renews the certificates that expire within 90 days.`,
+      ...remedyWithNote(
+        `Restart ${productOf(platform)} on one server after the other${when}.`,
+        'At its start it renews the certificates that expire within 90 days.',
+      ),
       steps: steps('restart the server, and wait until its member answers again', () => restartOf(platform)),
     };
   const flags = [
     ...new Set(certificates.map(({ kind }) => (kind === 'peer' ? '--peer-cert-file and --peer-key-file' : '--cert-file and --key-file'))),
   ];
-  return {
-    remedy: `Replace the files of ${flags.join(', and of ')} on ${[...machines.keys()].join(', ')}${when}. etcd needs no restart, because it reads them at each new connection.`,
-  };
+  return remedyWithNote(
+    `Replace the files of ${flags.join(', and of ')} on ${[...machines.keys()].join(', ')}${when}.`,
+    'etcd needs no restart, because it reads them at each new connection.',
+  );
 }
 
 /** Which of the two it is, the certificates do not show. */
@@ -73,13 +81,15 @@ function restartOf(platform: keyof typeof SERVERS): string[] {
 
 function authorityRemedy(platform: Issuer, when: string): Remedy {
   if (platform !== undefined && platform !== 'kubeadm')
-    return {
-      remedy: `Prepare new authorities, and load them with \`${SERVERS[platform].map(({ name }) => name).join('` or `')} certificate rotate-ca\`${when}. A restart does not renew them.`,
-    };
-  const kubeadm = platform === 'kubeadm' ? ' kubeadm does not renew authorities.' : '';
-  return {
-    remedy: `Replace the authority${when}.${kubeadm} Add a new one to the files of --trusted-ca-file and --peer-trusted-ca-file and to those of all clients. etcd reads these files only when it starts, so restart one member after the other. Then renew all certificates, and at last remove the old authority.`,
-  };
+    return remedyWithNote(
+      `Prepare new authorities, and load them with \`${SERVERS[platform].map(({ name }) => name).join('` or `')} certificate rotate-ca\`${when}.`,
+      'A restart does not renew them.',
+    );
+  const kubeadm = platform === 'kubeadm' ? 'kubeadm does not renew authorities. ' : '';
+  return remedyWithNote(
+    `Replace the authority${when}.`,
+    `${kubeadm}Add a new one to the files of --trusted-ca-file and --peer-trusted-ca-file and to those of all clients. etcd reads these files only when it starts, so restart one member after the other. Then renew all certificates, and at last remove the old authority.`,
+  );
 }
 
 /** Files of kubeadm in /etc/kubernetes/pki, and their names in `kubeadm certs renew`. */
@@ -96,15 +106,15 @@ function ownRemedy([certificate]: readonly SeenCertificate[], platform: Issuer, 
   const [, name] = Object.entries(KUBEADM_FILES).find(([end]) => file.endsWith(`/pki${end}`)) ?? [];
   if (name !== undefined)
     return {
-      remedy: `Renew the certificate with kubeadm${when}. ${reload}`,
+      ...remedyWithNote(`Renew the certificate with kubeadm${when}.`, reload),
       steps: [{ title: 'renew our certificate', commands: [`kubeadm certs renew ${name}`] }],
     };
   if ((platform === 'rke2' || platform === 'k3s') && file.includes(`/rancher/${platform}/`))
     return {
-      remedy: `Restart ${productOf(platform)}${when}: at its start it renews the certificate. ${reload}`,
+      ...remedyWithNote(`Restart ${productOf(platform)}${when}: at its start it renews the certificate.`, reload),
       steps: [{ title: 'restart the server', commands: restartOf(platform) }],
     };
-  return { remedy: `Replace ${file} and its key${when}. ${reload}` };
+  return remedyWithNote(`Replace ${file} and its key${when}.`, reload);
 }
 
 function whereOf(member: string, [port]: readonly SeenCertificate[]): string {

@@ -4,6 +4,7 @@ import { knownQuorum } from '../../etcd/quorum.ts';
 import type { ClusterView, Member, Stray } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/view.ts';
 import { majority, MAX_LAG, votersOf } from '../../etcd/voters.ts';
+import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import type { Finding } from '../types.ts';
 import { CHANGE_MS, type Condition, RESTART_MS, type Sight } from './types.ts';
 
@@ -35,9 +36,15 @@ export function absences({ view }: Sight): Condition[] {
         subject: names,
         measured: `${why}; ${left}`,
         evidence,
-        remedy: down.every(({ reachable }) => reachable)
-          ? `Look into the log of etcd on ${names}, and check its network to the other members. Restart no other member before.`
-          : `Start etcd on ${names}: it keeps its data. If it runs already, its log tells why it does not answer: \`etcd-warden doctor --log FILE\`. Replace only a member whose data or machine is lost. Restart no other member before.`,
+        ...(down.every(({ reachable }) => reachable)
+          ? remedyWithNote(
+              `Look into the log of etcd on ${names}, and check its network to the other members.`,
+              'Restart no other member before.',
+            )
+          : remedyWithNote(
+              `Start etcd on ${names}: it keeps its data.`,
+              'If it runs already, its log tells why it does not answer: `etcd-warden doctor --log FILE`. Replace only a member whose data or machine is lost. Restart no other member before.',
+            )),
       },
     },
     ...conditions,
@@ -164,7 +171,10 @@ export function strangers({ view }: Sight): Condition[] {
           code: 'removed-member',
           subject: endpoint,
           measured: `member ${hex(memberId)} answers at ${endpoint}, but is not in the member list`,
-          remedy: `Stop the etcd at ${endpoint}, and move its data away. Then remove the address from the configuration of clients.`,
+          ...remedyWithNote(
+            `Stop the etcd at ${endpoint}, and move its data away.`,
+            'Then remove the address from the configuration of clients.',
+          ),
         },
       };
     return {
@@ -175,7 +185,10 @@ export function strangers({ view }: Sight): Condition[] {
         ...(advertisedBy === undefined
           ? { remedy: `No member advertises ${endpoint}: correct the configured endpoints, or stop the etcd that answers there.` }
           : {
-              remedy: `${advertisedBy} was probably started as a new cluster. Replace it: its wrong data is moved away, and it gets that of the others.`,
+              ...remedyWithNote(
+                `${advertisedBy} was probably started as a new cluster.`,
+                'Replace it: its wrong data is moved away, and it gets that of the others.',
+              ),
             }),
       },
     };
@@ -192,7 +205,10 @@ export function deadEndpoints({ view }: Sight): Condition[] {
       code: 'endpoint-silent',
       subject: endpoint,
       measured: `${endpoint} does not answer (${error.message}), and no member advertises it`,
-      remedy: `Correct or remove the endpoint ${endpoint} in the configuration. If a member is being replaced there, finish that instead.`,
+      ...remedyWithNote(
+        `Correct or remove the endpoint ${endpoint} in the configuration.`,
+        'If a member is being replaced there, finish that instead.',
+      ),
     },
   }));
 }

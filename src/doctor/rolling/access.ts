@@ -4,6 +4,7 @@ import type { Member } from '../../etcd/types.ts';
 import { etcdctl } from '../../etcd/etcdctl.ts';
 import { labelOf } from '../../etcd/view.ts';
 import { command, hostOf } from '../../restore/plan/shell.ts';
+import { memberLocation } from '../../step.ts';
 import { completed, ETCD_ONLY } from '../advice/commands.ts';
 import type { Scene } from '../types.ts';
 import { storeFlags } from './store-flags.ts';
@@ -50,7 +51,7 @@ export function etcdctlCommand({ cluster }: Pick<Reach, 'cluster'>, endpoint: st
 }
 
 function accessFlags({ endpoints, tls, user, password }: Reach['cluster']): string[] {
-  const passwordFile = /^file (.+)$/su.exec(password?.origin ?? '')?.[1];
+  const passwordFile = password?.file;
   return [
     '--endpoints',
     endpoints.join(','),
@@ -70,6 +71,5 @@ function given(flag: string, value: string | undefined): string[] {
 
 /** The machine of a member, such as `m2 (10.0.0.2)`. */
 export function placeOf(member: Pick<Member, 'id' | 'name' | 'peerUrls'>): string {
-  const host = hostOf(member.peerUrls[0] ?? '');
-  return host === '' ? labelOf(member) : `${labelOf(member)} (${host})`;
+  return memberLocation(labelOf(member), hostOf(member.peerUrls[0] ?? ''));
 }

@@ -1,4 +1,4 @@
-import type { Step } from '../../step.ts';
+import { memberNameOf, type Step, wherePrefix } from '../../step.ts';
 import { commands, html, prose, type Html } from './html.ts';
 import { sentence } from './words.ts';
 
@@ -10,11 +10,10 @@ export function stepList(steps: readonly Step[]): Html | undefined {
 }
 
 function stepItem({ title, why, where, commands: lines, answer, notes = [] }: Step): Html {
-  const [name] = where?.split(' (') ?? [];
   // The name of a member keeps its small letter.
-  const reason = why?.startsWith(`${name} `) === true ? why : sentence(why ?? '');
+  const reason = where !== undefined && why?.startsWith(`${memberNameOf(where)} `) === true ? why : sentence(why ?? '');
   return html`<li>
-    ${prose(sentence(title))}${where !== undefined && html` <span class="where">${!where.startsWith('wherever') && 'on '}<bdi>${where}</bdi></span>`}
+    ${prose(sentence(title))}${where !== undefined && html` <span class="where">${wherePrefix(where)}<bdi>${where}</bdi></span>`}
     ${why !== undefined && html`<p class="why">${prose(reason)}</p>`} ${notes.map(noteItem)} ${lines.length > 0 && commands(lines)}
     ${answer !== undefined && html`<p class="why">Prints: ${prose(answer)}</p>`}
   </li>`;

@@ -168,7 +168,9 @@ describe('putting keys back', () => {
   test('halves a transaction that is too large for etcd, and reports a key that is too large', async () => {
     const live = memoryKeys();
     const plan = await planFor(live);
-    const tooLarge = new WardenError('etcd-failed', 'etcdserver: request is too large');
+    const tooLarge = new WardenError('etcd-failed', 'etcdserver: request is too large', {
+      cause: new Error('etcdserver: request is too large'),
+    });
     const put: MemoryKeys['put'] = async (puts) => {
       if (puts.length > 30 || puts.some(({ key }) => String(key) === '/k/1007')) throw tooLarge;
       return live.put(puts, undefined);

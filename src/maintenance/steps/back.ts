@@ -1,5 +1,6 @@
 /** Waits until a member takes part again after its freeze. */
-import { asError, WardenError } from '../../errors.ts';
+import { asError } from '../../errors.ts';
+import { includesTimeout } from '../../etcd/error-causes.ts';
 import { MAX_LAG } from '../../etcd/voters.ts';
 import type { ClusterState, MemberState } from '../planner/types.ts';
 import { lagOf } from '../planner/view.ts';
@@ -30,7 +31,7 @@ export async function untilBack(member: MemberState, setting: StepSetting): Prom
     const answers = seen?.readMs !== undefined && seen.gauges?.defragInflight !== true;
     if (state !== undefined && answers && lagOf(seen, state) <= MAX_LAG) return state;
     if (!answers) lastSilent = now;
-    const isDead = seen === undefined ? failure !== undefined && !isSilence(failure) : seemsDead(seen);
+    const isDead = seen === undefined ? failure !== undefined && !includesTimeout(failure) : seemsDead(seen);
     deadSince = isDead ? (deadSince ?? now) : undefined;
     if (deadSince !== undefined && now - deadSince > pace.deadMs) {
       await setting.note({ kind: 'ended', atMs: setting.now().getTime(), member: id });
@@ -51,9 +52,4 @@ export async function untilBack(member: MemberState, setting: StepSetting): Prom
 /** A frozen member still accepts connections. A dead one, or the proxy before it, does not. */
 export function seemsDead(member: Pick<MemberState, 'reachable' | 'silent' | 'gauges'> | undefined): boolean {
   return member !== undefined && !member.reachable && !member.silent && member.gauges?.defragInflight !== true;
-}
-
-/** The error lists all endpoints, and only some of them may be silent. */
-function isSilence(error: Error): boolean {
-  return (error instanceof WardenError && error.code === 'timeout') || error.message.includes('did not answer within');
 }

@@ -13,6 +13,7 @@
 import { formatBytes } from '../../config/units.ts';
 import { crashPoint } from '../../crash-points.ts';
 import { asError, errorDetails } from '../../errors.ts';
+import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Action, ClusterState } from '../planner/types.ts';
 import { memberOf, nameOf, pause, surprise, withMember, type StepOutcome, type StepSetting } from './setting.ts';
 
@@ -62,7 +63,7 @@ export async function compact(
     outcome === 'already'
       ? `revision ${text} was compacted already`
       : `compacted up to ${newest === true ? 'the newest revision, ' : 'revision '}${text}: removed ${goneText(gone)}, and freed ${formatBytes(freed)} on the fullest member`;
-  events.logger.info({ revision: text, newest: newest === true, gone, outcome, tookMs, freed }, 'compacted');
+  events.logger.info({ revision: text, newest: newest === true, gone, outcome, tookMs, freed }, LOG_MESSAGES.compacted);
   await setting.note({ kind: 'compacted', atMs: setting.now().getTime(), revision, ...(newest === true ? { newest } : {}) });
   return { action: 'compact', member: undefined, tookMs, revision: text, message };
 }

@@ -9,6 +9,7 @@ import { formatBytes, formatDurationShort } from '../../config/units.ts';
 import { asError, errorDetails, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { MemberStatus } from '../../etcd/types.ts';
+import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Action, ClusterState, MemberState } from '../planner/types.ts';
 import type { ActionResult } from '../types.ts';
 import { seemsDead, untilBack } from './back.ts';
@@ -75,7 +76,7 @@ async function freeze(
   const beforeBytes = member.dbSize;
   crashPoint('before-defrag');
   signal.throwIfAborted();
-  events.logger.info({ member: name, predictedMs, bytes: beforeBytes, inUse: member.dbSizeInUse, leads }, 'defragmenting a member');
+  events.logger.info({ member: name, predictedMs, bytes: beforeBytes, inUse: member.dbSizeInUse, leads }, LOG_MESSAGES.defragStarted);
   let started = performance.now();
   const end = new AbortController();
   const rpc = client.defragment({
@@ -108,7 +109,7 @@ async function freeze(
     const message = `the defragmentation of ${name} should free ${formatBytes(gainBytes)}, but ${sizes}`;
     throw surprise(message, 'a client may write as fast as space becomes free; see `etcd-warden status`');
   }
-  events.logger.info({ member: name, predictedMs, tookMs, before: beforeBytes, after: afterBytes }, 'a member was defragmented');
+  events.logger.info({ member: name, predictedMs, tookMs, before: beforeBytes, after: afterBytes }, LOG_MESSAGES.defragFinished);
   const { revision, compactRevision } = after;
   await setting.note({
     kind: 'defragmented',

@@ -4,6 +4,7 @@
  */
 import { crashPoint } from '../../crash-points.ts';
 import { asError, WardenError } from '../../errors.ts';
+import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Action, ClusterState, MemberState } from '../planner/types.ts';
 import { nameOf, surprise, withMember, type StepOutcome, type StepSetting } from './setting.ts';
 
@@ -41,7 +42,7 @@ export async function disarm(
   }
   crashPoint('after-disarm');
   const tookMs = Math.round(performance.now() - started);
-  events.logger.info({ members: names, orphans, tookMs }, 'NOSPACE disarmed');
+  events.logger.info({ members: names, orphans, tookMs }, LOG_MESSAGES.noSpaceDisarmed);
   const message = `disarmed NOSPACE of ${names}${orphans ? '' : '; a test key was written and deleted'}`;
   return { action: 'disarm', member: members.length === 1 ? names : undefined, tookMs, message };
 }

@@ -2,6 +2,7 @@
 import { crashPoint } from '../../crash-points.ts';
 import { WardenError } from '../../errors.ts';
 import { handOverLeadership } from '../../etcd/hand-over.ts';
+import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Action, ClusterState } from '../planner/types.ts';
 import { memberOf, nameOf, surprise, withMember, type StepOutcome, type StepSetting } from './setting.ts';
 
@@ -39,7 +40,7 @@ export async function moveLeader(
     return { stale: `${from.name} no longer leads, but not because it handed over to ${to.name}`, elsewhere: true };
   crashPoint('after-move-leader');
   const tookMs = Math.round(performance.now() - started);
-  events.logger.info({ from: from.name, to: to.name, tookMs }, 'leadership moved');
+  events.logger.info({ from: from.name, to: to.name, tookMs }, LOG_MESSAGES.leadershipMoved);
   const message = `${to.name} leads instead of ${from.name}`;
   return { action: 'move-leader', member: to.name, tookMs, message };
 }

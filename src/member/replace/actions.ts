@@ -28,8 +28,11 @@ import type { ReplaceState, Step } from './types.ts';
 /** etcd may call a learner behind for a moment while clients write. */
 const PROMOTE_PATIENCE_MS = 120_000;
 
+/** A warning is repeated in the result of the replacement. */
+export type Remark = string | { readonly warning: string };
+
 /** @returns remarks for the operator. @throws WardenError */
-export async function carryOut(step: Exclude<Step, { kind: 'done' }>, state: ReplaceState, run: StepContext): Promise<string[]> {
+export async function carryOut(step: Exclude<Step, { kind: 'done' }>, state: ReplaceState, run: StepContext): Promise<Remark[]> {
   const name = nameOf(state);
   switch (step.kind) {
     case 'move-leader':
@@ -84,7 +87,7 @@ async function changeUnderLock(
 }
 
 /** Writes the note first, because after the removal the cluster does not know the addresses of the member. */
-async function remove(member: Member, state: ReplaceState, run: StepContext): Promise<string[]> {
+async function remove(member: Member, state: ReplaceState, run: StepContext): Promise<Remark[]> {
   const { context, memory, note, now } = run;
   const { id, peerUrls, clientUrls, learner } = member;
   const name = nameOf(state);
@@ -95,11 +98,13 @@ async function remove(member: Member, state: ReplaceState, run: StepContext): Pr
   crashPoint('after-remove');
   if (places.includes('etcd')) return [];
   return [
-    `etcd accepts no writes now: to continue on another machine after an interruption, add ${command('--peer-urls', peerUrls.join(','))}`,
+    {
+      warning: `etcd accepts no writes now: to continue on another machine after an interruption, add ${command('--peer-urls', peerUrls.join(','))}`,
+    },
   ];
 }
 
-async function stop(step: Extract<Step, { kind: 'stop' }>, name: string, run: StepContext): Promise<string[]> {
+async function stop(step: Extract<Step, { kind: 'stop' }>, name: string, run: StepContext): Promise<Remark[]> {
   const { manager, pace, context, place } = run;
   if (manager === undefined) {
     const astray = `${name} runs as a new cluster and cannot join the others: it was started with old data, or with initial-cluster-state "new". Stop it, and start it again with "existing" and an empty data directory.\n\n`;
@@ -142,7 +147,7 @@ async function stop(step: Extract<Step, { kind: 'stop' }>, name: string, run: St
   return [`${manager.name} was stopped`];
 }
 
-async function moveAway(step: Step, name: string, run: StepContext): Promise<string[]> {
+async function moveAway(step: Step, name: string, run: StepContext): Promise<Remark[]> {
   const { manager, place, memory } = run;
   if (place !== undefined && manager !== undefined) {
     const moved = await moveData(place, stampOf(run.now()), run.context.signal);
@@ -169,7 +174,7 @@ async function moveAway(step: Step, name: string, run: StepContext): Promise<str
   return [];
 }
 
-async function start(step: Extract<Step, { member: Member }>, name: string, state: ReplaceState, run: StepContext): Promise<string[]> {
+async function start(step: Extract<Step, { member: Member }>, name: string, state: ReplaceState, run: StepContext): Promise<Remark[]> {
   const { manager, context } = run;
   const { signal } = context;
   const joined = startWith(name, step.member.id, state.view.members);
@@ -226,7 +231,7 @@ async function untilConfigured(joined: StartWith, manager: NonNullable<StepConte
   }
 }
 
-async function check(member: Member, name: string, state: ReplaceState, run: StepContext): Promise<string[]> {
+async function check(member: Member, name: string, state: ReplaceState, run: StepContext): Promise<Remark[]> {
   const { verdict, message } = await run.lock(`comparison of ${name} with the other members`, () => compareHashes(state.view, run));
   if (verdict === 'differ')
     throw new WardenError('surprise', `${name} is back, but the members have different data: ${message}`, {
@@ -236,11 +241,15 @@ async function check(member: Member, name: string, state: ReplaceState, run: Ste
   const { clientUrls } = member;
   const before = subjectOf(state).clientUrls;
   return [
-    verdict === 'unclear' ? `warning: ${message}` : message,
+    verdict === 'unclear' ? { warning: `warning: ${message}` } : message,
     ...(clientUrls.length === 0
-      ? [`warning: ${name} (${hex(member.id)}) advertises no client URL, so clients cannot find it; set --advertise-client-urls`]
+      ? [
+          {
+            warning: `warning: ${name} (${hex(member.id)}) advertises no client URL, so clients cannot find it; set --advertise-client-urls`,
+          },
+        ]
       : before.length > 0 && before.toSorted().join() !== clientUrls.toSorted().join()
-        ? [`warning: ${name} advertised ${before.join(', ')} to clients before, and ${clientUrls.join(', ')} now`]
+        ? [{ warning: `warning: ${name} advertised ${before.join(', ')} to clients before, and ${clientUrls.join(', ')} now` }]
         : []),
   ];
 }
@@ -255,7 +264,7 @@ async function untilChanged(
   run: StepContext,
   messageOf: (state: ReplaceState) => string,
   managed = false,
-): Promise<string[]> {
+): Promise<Remark[]> {
   const { context, pace, manager } = run;
   const giveUpMs = performance.now() + pace.waitMs;
   let message = `waiting for ${name}`;

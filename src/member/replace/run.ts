@@ -51,8 +51,8 @@ export async function runReplace(run: StepContext, onStep: (step: StepDone) => v
     const told = await carryOut(step, state, run).catch((error: unknown) => {
       throw signal.aborted ? interrupted(signal.reason, name) : error;
     });
-    const message = [doneText(step, name), ...told].join('; ');
-    remarks.push(...told.filter((one) => /^(warning: |etcd accepts no writes)/.test(one)));
+    const message = [doneText(step, name), ...told.map((remark) => (typeof remark === 'string' ? remark : remark.warning))].join('; ');
+    remarks.push(...told.flatMap((remark) => (typeof remark === 'string' ? [] : [remark.warning])));
     const done: StepDone = { step: step.kind, message, tookMs: Math.round(performance.now() - started) };
     steps.push(done);
     run.logger.info({ member: name, step: step.kind, tookMs: done.tookMs }, message);

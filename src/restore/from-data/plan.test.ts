@@ -15,7 +15,7 @@ const STOPPED: PlannedSurvivor = {
   backup: 'etcd-warden backup --to /b',
   accept: 'etcd-warden accept-cluster --from /b',
 };
-const RUNNING: PlannedSurvivor = { ...STOPPED, usedBy: 'process 71 (etcd) has /var/lib/etcd/member/snap/db open' };
+const RUNNING: PlannedSurvivor = { ...STOPPED, usedBy: { pid: '71', description: 'etcd holds the database open' } };
 
 function plan(survivor: PlannedSurvivor, changes: Partial<PlanInput> = {}): RestorePlan {
   const source = plannedSource({ kind: 'file', name: SAVED_DATA, time: undefined, cluster: undefined, stores: [] });

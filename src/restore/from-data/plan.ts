@@ -2,6 +2,7 @@
  * Changes the plan of a file into one for the data of a member: the file does not exist yet. It is written after the member was
  * stopped, and only then copied to the other machines. Pure.
  */
+import type { UsingProcess } from '../../local-data/in-use.ts';
 import { CARRIED, MAKE_CARRIED } from '../plan/commands.ts';
 import { command } from '../plan/shell.ts';
 import type { PlanStep, RestorePlan } from '../plan/types.ts';
@@ -14,8 +15,8 @@ const KEPT_PROGRAM = `${CARRIED}/etcd`;
 
 export interface Survivor {
   readonly name: string;
-  /** The process that writes to the directory now, such as `process 123 (etcd) has .../db open`. */
-  readonly usedBy: string | undefined;
+  /** The process that writes to the directory now. */
+  readonly usedBy: UsingProcess | undefined;
   /** Why no etcd on this machine can apply the log. */
   readonly noEtcd: string | undefined;
 }
@@ -75,9 +76,9 @@ function safetyCopy({ name, backup }: PlannedSurvivor): PlanStep {
 
 /** Where etcd runs in a container, the machine has no program of it. */
 function keepProgram(survivor: PlannedSurvivor): PlanStep[] {
-  const { noEtcd, usedBy = '' } = survivor;
+  const { noEtcd, usedBy } = survivor;
   if (noEtcd === undefined) return [];
-  const process = /^process (\d+) /.exec(usedBy)?.[1] ?? '$(pgrep -xo etcd)';
+  const process = usedBy?.pid ?? '$(pgrep -xo etcd)';
   return [
     step({
       name: 'keep-program',

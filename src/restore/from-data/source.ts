@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
-import { findProcessUsing } from '../../local-data/in-use.ts';
+import { identifyProcessUsing, type UsingProcess } from '../../local-data/in-use.ts';
 import { releaseOf } from '../../mvcc/head.ts';
 import { command } from '../../quote.ts';
 import { provesDamage } from '../../verify/verify.ts';
@@ -34,7 +34,7 @@ export interface DataDirSource extends RestoreSource {
   readonly summary: SnapshotSummary;
   readonly directory: DataDirectory;
   /** The process that writes to the directory now. */
-  readonly usedBy: string | undefined;
+  readonly usedBy: UsingProcess | undefined;
   /** Why no etcd can apply the log. */
   readonly noEtcd: string | undefined;
   readonly notes: readonly string[];
@@ -55,7 +55,7 @@ export async function sourceOfDataDir(order: DataDirOrder, context: SourceContex
   const usedBy = await userOf([path, ...(walDir === undefined ? [] : [walDir])], signal);
   if (usedBy !== undefined && !order.planned)
     throw refused(
-      `${path} is in use: ${usedBy}`,
+      `${path} is in use: ${usedBy.description}`,
       'take a backup of that member first, as a safety copy: `etcd-warden backup`. Then stop its etcd, and repeat this command',
     );
   const directory =
@@ -138,8 +138,8 @@ function withoutLog({ path, database, doubts }: DataDirectory): WardenError {
   );
 }
 
-function userOf(paths: readonly string[], signal: AbortSignal): Promise<string | undefined> {
-  return findProcessUsing(paths, AbortSignal.any([signal, AbortSignal.timeout(IN_USE_TIMEOUT_MS)]));
+function userOf(paths: readonly string[], signal: AbortSignal): Promise<UsingProcess | undefined> {
+  return identifyProcessUsing(paths, AbortSignal.any([signal, AbortSignal.timeout(IN_USE_TIMEOUT_MS)]));
 }
 
 /** @returns a sentence if there is no etcd of the release that wrote the data */

@@ -2,6 +2,7 @@
 import { dirname } from 'node:path/posix';
 import { PARKED, PODS_GONE, startApiServers, stopApiServers } from '../../platform/static-pods.ts';
 import { TABLE } from '../../platform/table.ts';
+import { WHERE_PHRASES } from '../../step.ts';
 import { CARRIED, restoreWords } from './commands.ts';
 import { configureSteps } from './configure.ts';
 import { command } from './shell.ts';
@@ -53,7 +54,7 @@ function stopClients({ platform, source }: PlanInput): PlanStep {
     why: 'the restore would lose new writes, and clients would act on a half-restored cluster',
   };
   if (source.kubernetes === false && platform !== 'kubeadm')
-    return step({ ...common, title: 'stop everything that writes to this cluster', where: 'wherever its clients run' });
+    return step({ ...common, title: 'stop everything that writes to this cluster', where: WHERE_PHRASES.clients });
   const certain = platform === 'kubeadm' || source.kubernetes === true;
   return step({
     ...common,
@@ -205,7 +206,7 @@ function check(input: PlanInput, members: readonly MemberPlan[]): PlanStep {
 function startClients({ platform, source }: PlanInput): PlanStep {
   const common = { name: 'start-clients', why: 'not before the check, which cannot tell new writes from wrong data' };
   if (source.kubernetes === false && platform !== 'kubeadm')
-    return step({ ...common, title: 'start the clients', where: 'wherever they run' });
+    return step({ ...common, title: 'start the clients', where: WHERE_PHRASES.sameClients });
   return step({ ...common, title: 'start the API servers', where: API_SERVERS, commands: startApiServers(), answer: '"ok"' });
 }
 

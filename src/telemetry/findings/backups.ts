@@ -1,3 +1,4 @@
+import { actWithNote } from './remedy.ts';
 import type { FindingText } from './types.ts';
 
 export const BACKUP_FINDINGS = {
@@ -61,7 +62,7 @@ export const BACKUP_FINDINGS = {
     unready: true,
     title: 'the folder of a store is empty or gone',
     why: 'Its disk is probably not mounted, so the store gets no backups.',
-    act: 'Mount the disk. If you replaced it, accept the empty folder: `etcd-warden accept-store PATH`.',
+    ...actWithNote('Mount the disk.', 'If you replaced it, accept the empty folder: `etcd-warden accept-store PATH`.'),
   },
   'store-unreachable': {
     verdict: 'warn',
@@ -129,7 +130,7 @@ export const BACKUP_FINDINGS = {
     unready: true,
     title: 'the history of the cluster does not continue its earlier backups',
     why: 'The endpoints lead to another cluster, or the cluster was restored. etcd-warden removes no old backups until you accept this.',
-    act: 'If you expected the change, run `etcd-warden accept-cluster`. Otherwise correct the endpoints.',
+    ...actWithNote('If you expected the change, run `etcd-warden accept-cluster`.', 'Otherwise correct the endpoints.'),
   },
   'changes-behind': {
     verdict: 'warn',

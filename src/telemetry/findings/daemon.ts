@@ -1,3 +1,4 @@
+import { actWithNote } from './remedy.ts';
 import type { FindingText } from './types.ts';
 
 export const DAEMON_FINDINGS = {
@@ -6,7 +7,10 @@ export const DAEMON_FINDINGS = {
     unready: true,
     title: 'the disk of a store does not answer',
     why: 'Its backups cannot be read, and new ones go to the other stores only. No process that waits for the disk can be ended.',
-    act: 'Check the disk or its file server, and the kernel log: docs/backups.md. When it answers, the daemon copies the missing backups.',
+    ...actWithNote(
+      'Check the disk or its file server, and the kernel log: docs/backups.md.',
+      'When it answers, the daemon copies the missing backups.',
+    ),
   },
   'watch-incomplete': {
     verdict: 'warn',

@@ -1,3 +1,4 @@
+import { actWithNote } from './remedy.ts';
 import type { FindingText } from './types.ts';
 
 export const MEMBER_FINDINGS = {
@@ -6,7 +7,7 @@ export const MEMBER_FINDINGS = {
     unready: true,
     title: 'the cluster has no quorum',
     why: 'Without a majority of its members, etcd accepts no writes.',
-    act: 'Start the stopped members. If a majority is lost, restore the cluster: docs/restore.md.',
+    ...actWithNote('Start the stopped members.', 'If a majority is lost, restore the cluster: docs/restore.md.'),
   },
   'corrupt-alarm': {
     verdict: 'bad',
@@ -19,7 +20,7 @@ export const MEMBER_FINDINGS = {
     verdict: 'bad',
     title: 'one more failure stops the cluster',
     why: 'Just as many members work as a majority needs. If one of them fails or restarts, etcd accepts no writes.',
-    act: 'Start the missing member, or replace it: docs/replace.md. Restart no other member before.',
+    ...actWithNote('Start the missing member, or replace it: docs/replace.md.', 'Restart no other member before.'),
   },
   'member-down': {
     verdict: 'warn',
@@ -37,7 +38,7 @@ export const MEMBER_FINDINGS = {
     verdict: 'bad',
     title: 'another cluster answers at an address of this one',
     why: 'Clients that use this address read old or other data, and their writes are lost for this cluster.',
-    act: 'If the member was started as a new cluster by mistake, replace it: docs/replace.md. Otherwise correct the address.',
+    ...actWithNote('If the member was started as a new cluster by mistake, replace it: docs/replace.md.', 'Otherwise correct the address.'),
   },
   'endpoint-silent': {
     verdict: 'warn',

@@ -1,3 +1,5 @@
+import type { RemedyParts } from './remedy.ts';
+
 /** The words for a problem. `doctor`, `status`, the status page, /readyz, messages, alerts and the runbook share them. */
 export interface FindingText {
   /** `warn`: look at it today. `bad`: something fails, or will soon. */
@@ -13,4 +15,6 @@ export interface FindingText {
    * `docs/restore.md`: the generated pages make a link of it.
    */
   readonly act: string;
+  /** Set by `actWithNote`. */
+  readonly actParts?: RemedyParts;
 }

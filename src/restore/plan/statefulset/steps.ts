@@ -3,6 +3,7 @@ import { isObject, partOf, textOf } from '../../../kubernetes/manifest-draft.ts'
 import type { JsonObject } from '../../../kubernetes/types.ts';
 import { kubectlFor } from '../../../platform/statefulset/hosts.ts';
 import { unitOf } from '../../../platform/statefulset/read.ts';
+import { WHERE_PHRASES } from '../../../step.ts';
 import { step } from '../step.ts';
 import { restartCaches } from '../steps.ts';
 import type { PlanStep, RaisedRevisions } from '../types.ts';
@@ -42,7 +43,7 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
       name: 'stop-clients',
       title: 'stop everything that writes to this cluster',
       why: 'the restore would lose new writes, and clients would act on a half-restored cluster',
-      where: 'wherever its clients run',
+      where: WHERE_PHRASES.clients,
     }),
     step({
       name: 'stop-etcd',
@@ -88,7 +89,7 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
       name: 'start-clients',
       title: 'start the clients',
       why: 'not before the check, which cannot tell new writes from wrong data',
-      where: 'wherever they run',
+      where: WHERE_PHRASES.sameClients,
     }),
     ...(input.source.kubernetes === true ? [restartCaches(revisions, 'API servers')] : []),
     step({

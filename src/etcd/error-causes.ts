@@ -1,0 +1,58 @@
+/** Classifies failed calls by code and cause, so that no caller depends on the wording of our messages. Pure. */
+import { asError, type ErrorCode, errorDetails, type ErrorDetails, WardenError } from '../errors.ts';
+import type { ConnectionFailure, MemberError } from './types.ts';
+
+type ErrorOptions = ConstructorParameters<typeof WardenError>[2];
+
+/** An `unreachable` error with a known reason. The field is private so that it stays out of logs and JSON. */
+export class ConnectionError extends WardenError {
+  readonly #failure: ConnectionFailure;
+
+  constructor(failure: ConnectionFailure, message: string, options?: ErrorOptions) {
+    super('unreachable', message, options);
+    this.#failure = failure;
+  }
+
+  get failure(): ConnectionFailure {
+    return this.#failure;
+  }
+}
+
+/** One error for several endpoints. Its code and its cause are those of the most informative failure. */
+export class EndpointsError extends WardenError {
+  readonly #failures: readonly WardenError[];
+
+  constructor(code: ErrorCode, message: string, failures: readonly WardenError[], options?: ErrorOptions) {
+    super(code, message, options);
+    this.#failures = failures;
+  }
+
+  get failures(): readonly WardenError[] {
+    return this.#failures;
+  }
+}
+
+/** The error and everything that caused it, outermost first. */
+function chainOf(error: unknown): Error[] {
+  if (!(error instanceof Error)) return [];
+  return [error, ...(error instanceof EndpointsError ? error.failures : [error.cause]).flatMap(chainOf)];
+}
+
+/** Whether the call timed out, at one endpoint at least. */
+export function includesTimeout(error: unknown): boolean {
+  return chainOf(error).some((each) => each instanceof WardenError && each.code === 'timeout');
+}
+
+/** The text of etcd, gRPC or Node behind an error, without our own wording. Empty if the error has no such cause. */
+export function upstreamMessage(thrown: unknown): string {
+  return chainOf(asError(thrown)).find((each) => !(each instanceof WardenError))?.message ?? '';
+}
+
+export function memberErrorOf(thrown: unknown): MemberError {
+  return { ...errorDetails(thrown), ...(thrown instanceof ConnectionError ? { connection: thrown.failure } : {}) };
+}
+
+/** For results that become JSON. */
+export function withoutInternalFields({ code, message, hint }: MemberError): ErrorDetails {
+  return { code, message, ...(hint === undefined ? {} : { hint }) };
+}

@@ -1,0 +1,42 @@
+/**
+ * Texts that released versions store and parse. They are part of the stored formats (docs/formats.md), so do not reword
+ * any string in this file. No other module may depend on the wording of a stored text. Pure.
+ */
+import type { Manifest } from './types.ts';
+
+const BACKUP_PURPOSE = 'backup of ';
+
+/** The `purpose` of the cluster lock during a backup. `status` of released versions recognizes a backup by it. */
+export function backupLockPurpose(cluster: string): string {
+  return `${BACKUP_PURPOSE}${cluster}`;
+}
+
+export function isBackupLockPurpose(purpose: string): boolean {
+  return purpose.startsWith(BACKUP_PURPOSE);
+}
+
+const LOAD_BALANCER = 'is a load balancer';
+
+/**
+ * The start of the `second-rate-member` warning for a snapshot taken through a load balancer. Released versions look
+ * for it in every manifest, including those that this version writes.
+ */
+export function loadBalancerWarningPrefix(endpoint: string): string {
+  return `${endpoint} ${LOAD_BALANCER}`;
+}
+
+export function hasLoadBalancerWarning({ warnings }: Pick<Manifest, 'warnings'>): boolean {
+  return warnings.some(({ code, message }) => code === 'second-rate-member' && message.includes(LOAD_BALANCER));
+}
+
+/** No longer written. It is followed by `m1 has other data than m2 at revisions 5 and 7; this file agrees with m2`. */
+const DISAGREEMENT = 'members disagree, so one of them is corrupt: ';
+
+/**
+ * Parses the reason for which early releases marked a backup as suspect, in its manifest or in a check.
+ * @returns the members with different data; undefined for any other reason
+ */
+export function parseLegacyDisagreement(suspect: string): readonly string[] | undefined {
+  if (!suspect.startsWith(DISAGREEMENT)) return undefined;
+  return [...suspect.slice(DISAGREEMENT.length).matchAll(/(?:^|; )(.+?) has other data than /g)].map(([, name = '']) => name);
+}
