@@ -1,9 +1,9 @@
-# The image has no development dependencies, and runs as a normal user. Its only tools are those of one static busybox, for drills.
+# The image has no development dependencies, and runs as a non-root user. Its only tool is a static busybox, which drills need.
 FROM node:24-trixie-slim AS build
 WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
 COPY tools/node tools/node
-# Of the packages for development, only the bundler is needed. Its version and checksum are those of package-lock.json.
+# The bundler is the only development dependency needed. Its version and checksum come from package-lock.json.
 RUN npm ci --ignore-scripts --omit=dev \
  && npm install --no-save --save-prod --omit=dev --ignore-scripts "esbuild@$(node -p 'require("./package.json").devDependencies.esbuild')"
 COPY tools/package tools/package
@@ -18,20 +18,20 @@ FROM debian:trixie-slim AS tools
 RUN apt-get update && apt-get install --yes --no-install-recommends busybox-static
 
 FROM gcr.io/distroless/nodejs24-debian13:nonroot
-# A drill starts its etcd through a shell. On Kubernetes, busybox also copies etcd out of its own image, which has no tools.
+# A drill starts its etcd through a shell. On Kubernetes, busybox also copies the etcd binary out of the etcd image, which has no tools.
 COPY --from=tools /usr/bin/busybox /bin/sh
 COPY --from=tools /usr/bin/busybox /bin/busybox
 COPY --from=tools /usr/share/doc/busybox-static/copyright /usr/share/doc/busybox-static/copyright
 WORKDIR /app
 COPY --from=build /build/program .
 LABEL org.opencontainers.image.title="etcd-warden" \
-      org.opencontainers.image.description="Keeps etcd clusters backed up, restorable and inside their quota" \
+      org.opencontainers.image.description="Keeps etcd clusters backed up, restorable and within their quota" \
       org.opencontainers.image.licenses="Apache-2.0"
 ENV NODE_ENV=production
-# The number of the user shows Kubernetes that it is not root.
+# A numeric UID lets Kubernetes verify that the user is not root.
 USER 65532:65532
 EXPOSE 9378
-# The image has no curl, so the program checks its own probe.
+# The image has no curl, so etcd-warden probes its own health endpoint.
 HEALTHCHECK --interval=30s --timeout=5s --start-period=20s CMD ["/nodejs/bin/node", "bin/etcd-warden", "healthcheck"]
 ENTRYPOINT ["/nodejs/bin/node", "bin/etcd-warden"]
 CMD ["run"]

@@ -2,23 +2,24 @@ import { defineConfig } from 'vitest/config';
 import { Order } from './tools/tests/order.ts';
 import { Times } from './tools/tests/times.ts';
 
-// Two projects, so that the fast one can be run alone after every change. Two workers: the machines this is meant for have two cores,
-// and a three-member etcd beside each integration file already uses more than that.
-/** Their modules are replaced by others, or keep a state for the life of a process. */
-const ALONE = ['src/store/local/delete.test.ts', 'src/cli/output/terminal.test.ts', 'src/trust.test.ts'];
-/** The tests of the executable, of set-up and of .ci/run start processes, like integration tests. */
-const WITH_PROCESSES = 'test/project/{bin,ci,setup}.test.ts';
-/** From tools/test.ts, which reads it. */
+// Unit and integration tests are separate projects, so that the fast ones can run on their own after every change.
+// There are two workers, because the target hosts have two cores, and a three-member etcd per integration file already
+// uses more than that.
+/** These files mock modules, or use modules that keep state for the lifetime of the process. */
+const ISOLATED_TESTS = ['src/store/local/delete.test.ts', 'src/cli/output/terminal.test.ts', 'src/trust.test.ts'];
+/** The tests of the executable, of setup and of .ci/run start processes, like integration tests. */
+const PROCESS_TESTS = 'test/project/{bin,ci,setup}.test.ts';
+/** tools/test.ts sets this path and reads the report. */
 const REPORT = process.env['ETCD_WARDEN_REPORT'];
 const SEEDS = ['test/support/seeds.ts'];
 const PROGRAMS = ['test/support/named-programs.ts'];
-/** With room for garbage from the start, V8 collects it rarely. Helper threads would only take the cores of other files. */
-const ROOMY_HEAP = ['--min-semi-space-size=16', '--initial-old-space-size=256', '--single-threaded-gc'];
+/** With a large initial heap, V8 rarely collects garbage. GC helper threads would only take cores from other test files. */
+const LARGE_HEAP_FLAGS = ['--min-semi-space-size=16', '--initial-old-space-size=256', '--single-threaded-gc'];
 /**
- * Each start of a program copies the page tables of the test's process, and each fresh page costs a fault. So glibc asks for large pages, and keeps
- * those of freed buffers.
+ * Each spawn copies the page tables of the test process, and each new page costs a page fault. These settings make
+ * glibc request huge pages and keep the pages of freed buffers.
  */
-const FEW_PAGES = 'glibc.malloc.hugetlb=1:glibc.malloc.mmap_threshold=33554432:glibc.malloc.trim_threshold=268435456';
+const MALLOC_TUNABLES = 'glibc.malloc.hugetlb=1:glibc.malloc.mmap_threshold=33554432:glibc.malloc.trim_threshold=268435456';
 
 export default defineConfig({
   test: {
@@ -30,27 +31,28 @@ export default defineConfig({
         test: {
           name: 'unit',
           include: ['src/**/*.test.ts', 'test/project/**/*.test.ts'],
-          exclude: [...ALONE, WITH_PROCESSES],
+          exclude: [...ISOLATED_TESTS, PROCESS_TESTS],
           setupFiles: SEEDS,
-          // Files share their modules: they hold no state between tests, and loading them anew for each file took a third of the time.
+          // Test files share modules. The modules hold no state between tests, and reloading them for each file took a
+          // third of the time.
           isolate: false,
           testTimeout: 15_000,
         },
       },
-      { test: { name: 'unit-alone', include: ALONE, setupFiles: SEEDS, testTimeout: 15_000 } },
-      // `npm run test:stores`: their servers take too long to build for every run.
+      { test: { name: 'unit-alone', include: ISOLATED_TESTS, setupFiles: SEEDS, testTimeout: 15_000 } },
+      // These tests run only with `npm run test:stores`, because their servers take too long to build for every run.
       { test: { name: 'stores', include: ['test/stores/**/*.test.ts'], setupFiles: PROGRAMS, testTimeout: 300_000, hookTimeout: 300_000 } },
       {
         test: {
           name: 'integration',
-          include: ['test/integration/**/*.test.ts', WITH_PROCESSES],
+          include: ['test/integration/**/*.test.ts', PROCESS_TESTS],
           globalSetup: 'test/support/made-program.ts',
           setupFiles: ['test/support/next-file.ts', ...PROGRAMS, 'test/support/worker-heap.ts'],
-          // As for units: most of the time of a short file went into loading and compiling the same modules again.
+          // As with unit tests, a short file spent most of its time reloading and recompiling the same modules.
           isolate: false,
-          execArgv: ROOMY_HEAP,
-          env: { GLIBC_TUNABLES: FEW_PAGES },
-          // Ten times what the slowest takes: two cores that others use as well may be as slow.
+          execArgv: LARGE_HEAP_FLAGS,
+          env: { GLIBC_TUNABLES: MALLOC_TUNABLES },
+          // This is ten times the duration of the slowest test, because two shared cores can be that much slower.
           testTimeout: 300_000,
           hookTimeout: 300_000,
           teardownTimeout: 30_000,

@@ -1,12 +1,12 @@
 'use strict';
-// Old syntax: an old Node runs this on its way to a newer one.
+// This file uses old syntax, because an old Node version runs it to start a newer one.
 var childProcess = require('child_process');
 var fs = require('fs');
 
-// SIGUSR1 belongs to Node's debugger.
+// SIGUSR1 is reserved for the Node debugger.
 var FORWARDED = ['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP', 'SIGUSR2'];
 
-/** Runs another Node and becomes its shadow: same standard streams, same signals, same end. */
+/** Runs another Node binary as a child process. Shares the standard streams, forwards signals, and exits as the child does. */
 module.exports = function shadow(node, args) {
   var child = childProcess.spawn(node, args, { stdio: 'inherit' });
   FORWARDED.forEach(function (signal) {
@@ -30,8 +30,9 @@ function fromTerminal(signal) {
 }
 
 /**
- * Whether a terminal sends its Ctrl-C to this process. Then it sends it to the child too, which is in the same group: forwarding would make
- * one Ctrl-C two, and two mean "at once". Without /proc (macOS), a terminal as standard input is taken for it.
+ * Returns whether this process is in the terminal's foreground process group. If so, the child receives Ctrl-C
+ * directly. Forwarding it would deliver a second Ctrl-C, which means "stop immediately". Without /proc (macOS), a TTY
+ * on stdin counts as foreground.
  */
 function inForeground() {
   try {

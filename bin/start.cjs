@@ -1,43 +1,52 @@
 'use strict';
-// Apart from bin/etcd-warden, because an old Node could not even parse import().
+// This file is separate from bin/etcd-warden, because old Node versions cannot even parse import().
 const path = require('node:path');
 const url = require('node:url');
 
-// Node's compile cache (module.enableCompileCache) would spare a tenth of the start, and is not used: it keeps code that the next root runs outside of what a package
-// manager installs and checks, and a restore is what a machine runs once, when there is no cache yet.
+// Node's compile cache (module.enableCompileCache) would save 10% of the startup time, but is not used. It stores code
+// that root later runs outside the files that a package manager installs and verifies. Also, a host runs a restore only
+// once, when no cache exists yet.
 
-// Those of src/memory-flags.ts, which has the reasons.
+// These flags match src/memory-flags.ts, which explains them.
 const FLAGS = ['--max-semi-space-size=2', '--single-threaded-gc', '--no-allocation-site-pretenuring'];
-/** For an installation from git; jobs and threads inherit them. */
-const TYPES = ['--disable-warning=ExperimentalWarning', `--require=${path.join(__dirname, 'types.cjs')}`];
-/** Those that pass gigabytes through themselves. */
-const PIPES = ['backup', 'restore', 'drill', 'verify', 'export', 'import', 'copy'];
-/** With one of these, others build the database of a moment first. */
-const MOMENT = /^--(?:at|revision)(?:=|$)/;
+/** An installation from git needs these flags. Jobs and worker threads inherit them. */
+const TYPE_STRIPPING_FLAGS = ['--disable-warning=ExperimentalWarning', `--require=${path.join(__dirname, 'types.cjs')}`];
+/** These commands stream gigabytes of data. */
+const STREAMING_COMMANDS = ['backup', 'restore', 'drill', 'verify', 'export', 'import', 'copy'];
+/** With one of these flags, other commands first build the database for a point in time. */
+const POINT_IN_TIME_FLAG = /^--(?:at|revision)(?:=|$)/;
 
-/** `<(pass show etcd)` in zsh. Node closes such files when it starts anew. */
-const OPENED = /(?:^|=)\/(?:dev|proc\/self)\/fd\/\d/;
+/** Matches process substitution, such as `<(pass show etcd)` in zsh. Node closes such file descriptors when it re-executes itself. */
+const FILE_DESCRIPTOR_PATH = /(?:^|=)\/(?:dev|proc\/self)\/fd\/\d/;
 
-/** A list of manifests can have any length; without the flags, one of 100 000 objects takes twice the memory. */
-function isPipe(words) {
-  if (words.some((word) => OPENED.test(word))) return false;
+/**
+ * `get` counts too, because a list of Kubernetes manifests can be of any length. Without the flags, 100 000 objects
+ * need twice the memory.
+ */
+function needsMemoryFlags(args) {
+  if (args.some((arg) => FILE_DESCRIPTOR_PATH.test(arg))) return false;
   return (
-    PIPES.includes(words[0]) ||
-    words.some((word) => MOMENT.test(word)) ||
-    (words[0] === 'get' && words.some((word) => word === '--yaml' || word === '--as-stored'))
+    STREAMING_COMMANDS.includes(args[0]) ||
+    args.some((arg) => POINT_IN_TIME_FLAG.test(arg)) ||
+    (args[0] === 'get' && args.some((arg) => arg === '--yaml' || arg === '--as-stored'))
   );
 }
 
 module.exports = function start(file) {
-  // A backup's or a restore's memory is its promise to whoever runs etcd on the same machine, and what V8 lets pile up in a young generation of 64 MiB is a quarter of
-  // it. This can be said only before a process starts (and keeps its number: systemd and containers see one process); V8 does take such flags later, but dies of some.
-  // A start costs 40 ms. The daemon's jobs get it as an argument.
-  const flags = [...(isPipe(process.argv.slice(2)) ? FLAGS : []), ...(/node_modules.*\.ts$/.test(file) ? TYPES : [])];
+  // Backups and restores must keep their memory low, because etcd may run on the same host. The garbage in V8's 64 MiB
+  // young generation would be a quarter of that memory. The flags must be set at process start: V8 accepts them later,
+  // but some of them then crash it. execve keeps the PID, so systemd and containers see one process. The re-execution
+  // costs 40 ms. Daemon jobs get the flags as arguments.
+  const flags = [
+    ...(needsMemoryFlags(process.argv.slice(2)) ? FLAGS : []),
+    ...(/node_modules.*\.ts$/.test(file) ? TYPE_STRIPPING_FLAGS : []),
+  ];
   if (flags.some((flag) => !process.execArgv.includes(flag)) && process.execve !== undefined) {
     process.execve(process.execPath, [process.execPath, ...flags, ...process.execArgv, ...process.argv.slice(1)]);
   }
-  // The daemon waits most of its life, and needs no young generation of 16 MiB for that: it rests some 12 MiB lower without (Node 24.21).
-  // Here, because what the imports have let grow does not shrink again. Its jobs are processes of their own, at full speed.
+  // The daemon is mostly idle and does not need a 16 MiB young generation. Without it, idle memory is about 12 MiB
+  // lower (Node 24.21). The flag is set before the imports, because the heap does not shrink once they have grown it.
+  // Jobs run in separate processes at full speed.
   if (process.argv[2] === 'run') require('node:v8').setFlagsFromString('--optimize-for-size');
   import(url.pathToFileURL(file).href).catch((error) => {
     console.error(error);

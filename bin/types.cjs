@@ -1,5 +1,5 @@
 'use strict';
-// npm packs a git repository as it is, and Node runs no TypeScript below node_modules. This module takes the types away.
+// npm packs a git repository unchanged, and Node does not run TypeScript under node_modules. This module strips the types.
 const fs = require('node:fs');
 const nodeModule = require('node:module');
 const path = require('node:path');

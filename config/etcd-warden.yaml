@@ -1,15 +1,15 @@
-# An example configuration. It works as it is for an etcd on this machine.
+# An example configuration. It works unchanged for an etcd on this host.
 #
-#   etcd-warden config check --config /etc/etcd-warden/config.yaml    checks it, and starts nothing
+#   etcd-warden config check --config /etc/etcd-warden/config.yaml    validates it without starting anything
 #   etcd-warden config print --config /etc/etcd-warden/config.yaml    shows each value and where it comes from
 #   etcd-warden config docs                                           describes every option (docs/configuration.md)
 #
 # Write durations as 30s, 5m, 6h or 1d12h, and sizes as 512MiB or 8GiB.
 
 clusters:
-  # The name is part of the key of every backup, so do not change it later.
+  # The name is part of every backup's object key, so do not change it later.
   main:
-    # etcd-warden finds the other members through one endpoint. Give several, in case one is down.
+    # etcd-warden discovers the other members through any endpoint. List several, in case one is down.
     endpoints:
       - http://127.0.0.1:2379
     # For https endpoints, and for client certificates:
@@ -17,7 +17,7 @@ clusters:
     #   caFile: /etc/etcd/pki/ca.crt
     #   certFile: /etc/etcd/pki/etcd-warden.crt
     #   keyFile: /etc/etcd/pki/etcd-warden.key
-    # For a cluster with authentication. etcd gives snapshots only to users with the role root.
+    # For a cluster with authentication. etcd allows snapshots only for users with the root role.
     # user: root
     # passwordFile: /etc/etcd-warden/etcd-password    # or, under systemd: LoadCredential=etcd-password:/etc/…
 
@@ -26,7 +26,7 @@ clusters:
       timeZone: UTC
       stores: [local] # add offsite after you have configured it below
 
-    # The daemon prunes after each backup. It keeps every backup that one of these rules names, and always the
+    # The daemon prunes after each backup. It keeps every backup that one of these rules selects, and always the
     # last verified one.
     retention:
       keepLast: 6
@@ -35,29 +35,29 @@ clusters:
       keepWeekly: 5
       keepMonthly: 12
 
-    # The daemon can record every change, so that any moment can be restored (docs/changes.md).
+    # The daemon can record a change log for point-in-time recovery (docs/changes.md).
     # changes:
     #   keep: 7d
 
-    # The daemon compares each backup with the hash of one follower, and once a day with all members. A member
-    # applies no writes while it computes its hash. Members that need longer than maxStall are asked in the window.
+    # The daemon compares each backup with the hash of one follower, and once a day with all members. Hashing
+    # blocks writes on the member. Members that would stall for longer than maxStall are compared during the window.
     # proof:
     #   maxStall: 2s
     #   window: '0 3 * * *' # lasts one hour (windowLength)
 
-    # The daemon reads stored backups again: the newest one of each store daily, every other one within this time.
+    # The daemon re-verifies stored backups: the newest in each store daily, and all others at least this often.
     # verify:
     #   schedule: '30 3 * * *'
     #   every: 30d
 
-    # The daemon restores the newest backup of each store into a temporary etcd and checks the result. /readyz
+    # The daemon restores the newest backup in each store into a temporary etcd and checks the result. /readyz
     # fails if no drill succeeded within maxAge (docs/drill.md).
     # drill:
     #   schedule: '0 4 * * 0'
-    #   folder: /srv/scratch # not on the disk of etcd's data
+    #   folder: /srv/scratch # not on etcd's data disk
     #   maxAge: 15d
 
-    # With encryption, only the holder of the private key can read the backups. `age-keygen` makes a key pair.
+    # With encryption, only the holder of the private key can read the backups. `age-keygen` generates a key pair.
     # encryption:
     #   recipients: [age1…]
 
@@ -66,7 +66,7 @@ clusters:
     #   keyFile: /etc/etcd-warden/signing-key
     #   trusted: ['ssh-ed25519 AAAA…']
 
-    # Encrypted backups can also hold files of this machine that a rebuild needs, such as certificates. Add to
+    # Encrypted backups can also include host files that a rebuild needs, such as certificates. Add them to
     # `backup` above, for example (docs/backups.md):
     #   files: [kubeadm]
 
@@ -75,14 +75,14 @@ stores:
     type: local
     path: /var/lib/etcd-warden/backups
 
-  # A copy that survives the loss of this machine:
+  # A copy that survives the loss of this host:
   # offsite:
   #   type: s3
   #   bucket: etcd-backups
   #   prefix: production
   #   region: eu-central-1
   #   endpoint: https://s3.example.org # only for services other than Amazon S3
-  #   # Without these files, the usual sources count: AWS_ACCESS_KEY_ID and so on, ~/.aws, the instance.
+  #   # Without these files, the default credential chain applies: AWS_ACCESS_KEY_ID and so on, ~/.aws, the instance role.
   #   accessKeyIdFile: /etc/etcd-warden/s3-access-key-id
   #   secretAccessKeyFile: /etc/etcd-warden/s3-secret-access-key
 
@@ -91,10 +91,10 @@ stores:
   #   type: azure
   #   account: myaccount
   #   container: etcd-backups
-  #   # Without this file, the usual sources count: AZURE_STORAGE_KEY and so on, workload and managed identities.
+  #   # Without this file, the default sources apply: AZURE_STORAGE_KEY and so on, workload and managed identities.
   #   accountKeyFile: /etc/etcd-warden/azure-account-key
 
-# Messages about failures (docs/messages.md). Send a test message with `etcd-warden notify test`.
+# Notifications about failures (docs/messages.md). Send a test notification with `etcd-warden notify test`.
 # notify:
 #   slackUrlFile: /etc/etcd-warden/slack-url
 
@@ -102,7 +102,7 @@ stores:
 http:
   listen: 127.0.0.1:9378
 
-# The API that starts backups needs an address and a token. Without them it is off.
+# The API that starts backups is disabled unless it has an address and a token.
 # api:
 #   listen: 127.0.0.1:9379
 #   tokenFile: /etc/etcd-warden/api-token

@@ -1,15 +1,15 @@
-/** Writes src as JavaScript into dist, for benchmarks, which load single modules. Each line stays at its place. */
+/** Compiles src to JavaScript in dist, for benchmarks that load individual modules. Line numbers are preserved. */
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
 import { dirname, join } from 'node:path';
 
 const root = join(import.meta.dirname, '..');
-/** `from './name.ts'`, `import './name.ts'` and `import('./name.ts')`. */
+/** Matches `from './name.ts'`, `import './name.ts'` and `import('./name.ts')`. */
 const IMPORTED = /\b(from |import |import\()('\.{1,2}\/[^'\n]+)\.ts'/g;
 
-// Node 22 and 24 warn that the function may change.
+// Node 22 and 24 warn that stripTypeScriptTypes is experimental.
 process.removeAllListeners('warning');
-// From scratch: a file that was removed from src must not stay.
+// Start with an empty directory, so that files removed from src do not remain.
 rmSync(join(root, 'dist'), { recursive: true, force: true });
 for (const path of readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' })) {
   if (path.endsWith('.json')) cpSync(join(root, 'src', path), join(root, 'dist', path));

@@ -1,10 +1,10 @@
 'use strict';
-// Writes package-lock.json anew from package.json: `npm run lock`, after a change of dependencies.
+// Regenerates package-lock.json from package.json. Run `npm run lock` after changing dependencies.
 //
-// Two things that plain `npm install` gets wrong here. Beside an existing node_modules it leaves out checksums. And where a registry mirror
-// lacks the packages of other systems (native parts of development tools, all optional), it leaves those out of the lockfile, and `npm ci` then
-// refuses the lockfile everywhere. So it works in an empty folder, and writes the missing ones down as what they are: exact versions for
-// another system, to be skipped here.
+// Plain `npm install` has two problems here. It omits checksums if node_modules already exists. And if a registry
+// mirror lacks the packages for other platforms (optional native parts of development tools), it omits them from the
+// lockfile, which `npm ci` then rejects everywhere. So this script works in an empty directory, and adds the missing
+// packages as exact versions for another platform, which npm skips here.
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const os = require('node:os');
@@ -17,7 +17,7 @@ const CPUS = ['arm64', 'arm', 'ia32', 'ppc64', 'riscv64', 's390x', 'x64'];
 const work = fs.mkdtempSync(path.join(os.tmpdir(), 'etcd-warden-lock-'));
 try {
   for (const each of ['package.json', '.npmrc', 'tools/node']) fs.cpSync(path.join(ROOT, each), path.join(work, each), { recursive: true });
-  // npm prefers what fits the Node it runs on, so it has to be the pinned one: under `npm run` this is.
+  // npm prefers packages that match its own Node version, so this must be the pinned Node. `npm run` ensures that.
   execFileSync(process.execPath, [process.env.npm_execpath, 'install', '--package-lock-only', '--ignore-scripts'], {
     cwd: work,
     stdio: 'inherit',

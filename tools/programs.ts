@@ -5,18 +5,22 @@ export const ETCD_MINORS = ['3.4', '3.5', '3.6', '3.7'] as const;
 export type EtcdMinor = (typeof ETCD_MINORS)[number];
 
 /**
- * For tests that do the same with each minor version: the oldest and the newest one, or all with `ETCD_WARDEN_TEST_ALL=1`, as `npm run test:all` sets it.
+ * Returns the versions for tests that repeat for each minor version: the oldest and the newest, or all of them with
+ * `ETCD_WARDEN_TEST_ALL=1`, which `npm run test:all` sets.
  */
 export function minorsUnderTest(): readonly EtcdMinor[] {
   return isEveryVariantTested() ? ETCD_MINORS : [ETCD_MINORS[0], ETCD_MINORS.at(-1)!];
 }
 
-/** Whether tests also run what `npm run test:all` adds. */
+/** Returns whether the additional cases of `npm run test:all` are enabled. */
 export function isEveryVariantTested(): boolean {
   return process.env['ETCD_WARDEN_TEST_ALL'] === '1';
 }
 
-/** For a test that takes seconds for each of some similar cases: `npm test` runs the usual ones, and `npm run test:all` the others too. */
+/**
+ * Selects among similar test cases that take seconds each. `npm test` runs the usual cases, and `npm run test:all` also
+ * runs the others.
+ */
 export function variants<const T>(usual: readonly T[], others: readonly T[]): readonly T[] {
   return isEveryVariantTested() ? [...usual, ...others] : usual;
 }
@@ -46,7 +50,7 @@ export type OtherCommand =
   | 'aws'
   | 'qemu-aarch64-static';
 
-/** Which entry of setup's table brings a command, where the two differ in name. */
+/** Maps a command to the entry in the setup table that provides it, where the names differ. */
 export const BRINGS: Partial<Record<OtherCommand, string>> = {
   'age-keygen': 'age',
   'ssh-keygen': 'openssh',
@@ -57,7 +61,7 @@ export const BRINGS: Partial<Record<OtherCommand, string>> = {
   'prometheus-crds': 'helm',
 };
 
-/** The path of a real program that setup found or built. */
+/** Returns the path of a real binary that setup found or built. */
 export function program(command: EtcdCommand, minor: EtcdMinor): string;
 export function program(command: OtherCommand): string;
 export function program(command: EtcdCommand | OtherCommand, minor?: EtcdMinor): string {
@@ -65,23 +69,23 @@ export function program(command: EtcdCommand | OtherCommand, minor?: EtcdMinor):
   refuseUnnamed(name);
   const path = readManifest()[name]?.paths[command];
   if (path !== undefined) return path;
-  if (minor === '3.4' && command === 'etcdutl') throw new Error('etcd 3.4 has no etcdutl; its etcdctl does that work');
+  if (minor === '3.4' && command === 'etcdutl') throw new Error('etcd 3.4 has no etcdutl; use its etcdctl instead');
   throw new Error(`${command}${minor === undefined ? '' : ` ${minor}`} is not set up; run: node tools/setup.cjs ${name}`);
 }
 
-/** Also where a program is set up: on a new machine it would be missing. */
+/** Fails even if the binary is set up, because it would be missing on a fresh host. */
 function refuseUnnamed(name: string): void {
   const named = process.env['ETCD_WARDEN_NAMED']?.split(' ').filter(Boolean);
   if (named !== undefined && !expandPrograms(named).includes(name)) throw new Error(unnamed(name, named));
 }
 
 export function unnamed(name: string, named: readonly string[]): string {
-  return `this test runs ${name} without naming it; the first line of its file must be: // @programs ${[...named, name].toSorted().join(' ')}`;
+  return `this test runs ${name} without declaring it; the first line of its file must be: // @programs ${[...named, name].toSorted().join(' ')}`;
 }
 
 /**
- * What a file of integration tests names in its first line, as in `// @programs etcd-3.6 versitygw`. The names are those of tools/setup/table.cjs;
- * `etcd` stands for `minorsUnderTest()`.
+ * Returns the binaries that an integration test file declares in its first line, as in `// @programs etcd-3.6
+ * versitygw`. The names come from tools/setup/table.cjs, and `etcd` stands for `minorsUnderTest()`.
  */
 export function namedPrograms(text: string): readonly string[] {
   return /^\/\/ @programs (.+)\n/.exec(text)?.[1]?.trim().split(/\s+/) ?? [];
@@ -91,7 +95,7 @@ export function expandPrograms(names: readonly string[]): readonly string[] {
   return names.flatMap((name) => (name === 'etcd' ? minorsUnderTest().map((minor) => `etcd-${minor}`) : name));
 }
 
-/** One etcd to show things with: its version, the server and its command line. Without `minor` whichever setup found or built. */
+/** Returns an etcd for demos: its version, the server and etcdctl. Without `minor`, it returns any version that setup found or built. */
 export function anyEtcd(minor?: EtcdMinor): { version: string; etcd: string; etcdctl: string } {
   const programs = readManifest();
   for (const name of minor === undefined ? ['etcd-3.6', 'etcd-3.7', 'etcd-3.5', 'etcd-any', 'etcd-3.4'] : [`etcd-${minor}`]) {

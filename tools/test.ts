@@ -1,6 +1,6 @@
 /**
- * `npm test`: every check, one after the other, whatever the ones before said; a summary at the end. Names of checks as arguments run only
- * those (`npm test -- lint types`).
+ * `npm test` runs all checks in sequence, continues after failures, and prints a summary. Arguments select checks by
+ * name (`npm test -- lint types`).
  */
 import { spawn } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
@@ -11,31 +11,32 @@ import { supportChanged } from './tests/support-changed.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 const REPORTS = join(ROOT, '.tmp/reports');
-/** Each file of tests is a process that loads the same packages. */
+/** Each test file runs in a process that loads the same packages. */
 const NODE_COMPILE_CACHE = join(ROOT, '.tmp/compiled');
-/** Files that may be run a second time: more than that is no bad moment of the machine. */
+/** If more files than this fail, a temporary overload of the host is not the cause, so none is retried. */
 const AGAIN_AT_MOST = 6;
 /** Only these tests start real servers and are retried. Elsewhere a retry would hide a race. */
 const RETRYABLE_DIRECTORY = 'test/integration/';
 
 interface Check {
   name: string;
-  /** A script of an installed package, and its arguments: all of them run with the Node that runs this. */
+  /** A script from an installed package. All scripts run with the same Node binary as this file. */
   script: string;
   args: string[];
   vitest?: boolean;
-  /** Files at a time; by default as in vitest.config.ts. */
+  /** The number of files that run concurrently. The default is in vitest.config.ts. */
   workers?: number;
   /**
-   * Files with a failed test are run once more, alone. Many of them have real clusters elect, beside others on two cores that others use too, and one of
-   * some thousands meets a machine that stands still. What fails for a reason fails again; what does not is named at the end, to be looked at.
+   * Retries files with a failed test once, in isolation. Many tests run leader elections in real clusters on two shared
+   * cores, so one in a few thousand hits a stalled host. A real failure fails again. Tests that pass on retry are
+   * listed at the end for investigation.
    */
   again?: boolean;
-  /** What `tools/setup.cjs` provides meanwhile. Each file of integration tests waits for the programs that it names. */
+  /** The mode that `tools/setup.cjs` prepares in the background. Each integration test file waits for the binaries that it declares. */
   needs?: string;
 }
 
-/** `npm run test:all` */
+/** True under `npm run test:all`. */
 const ALL = isEveryVariantTested();
 
 interface Outcome {
@@ -43,9 +44,9 @@ interface Outcome {
   seconds: number;
   passed: number;
   failed: number;
-  /** Names of tests. */
+  /** The names of the failed tests. */
   failures: string[];
-  /** Tests that passed only when they were run again. */
+  /** The names of the tests that passed only on retry. */
   unsteady: string[];
 }
 
@@ -61,7 +62,7 @@ const CHECKS: Check[] = [
   { name: 'unused', script: 'knip/bin/knip.js', args: [] },
   { name: 'types', script: 'typescript/bin/tsc', args: ['--noEmit', '-p', '.'] },
   { name: 'unit', script: 'vitest/vitest.mjs', args: ['run', '--project', 'unit*'], vitest: true },
-  // Many tests wait for elections and schedules: with fewer workers, two cores are often idle.
+  // Many tests wait for elections and schedules, so fewer workers would often leave the two cores idle.
   {
     name: 'integration',
     script: 'vitest/vitest.mjs',
@@ -77,7 +78,7 @@ const CHECKS: Check[] = [
 const wanted = process.argv.slice(2);
 const unknown = wanted.filter((name) => !CHECKS.some((check) => check.name === name));
 if (unknown.length > 0) {
-  console.error(`no such check: ${unknown.join(', ')}; there are ${CHECKS.map((check) => check.name).join(', ')}`);
+  console.error(`unknown check: ${unknown.join(', ')}; valid checks are ${CHECKS.map((check) => check.name).join(', ')}`);
   process.exit(2);
 }
 
@@ -110,27 +111,28 @@ interface Ran extends Pick<Outcome, 'passed' | 'failed'> {
 }
 
 async function runOnce(check: Check, name: string, more: string[] = []): Promise<Ran> {
-  // Vitest refuses an option that is given twice.
+  // Vitest rejects an option that is given twice.
   const workers = check.workers === undefined ? [] : [`--maxWorkers=${check.workers}`];
   const code = await run([join(ROOT, 'node_modules', check.script), ...check.args, ...workers, ...more], {
     ETCD_WARDEN_REPORT: reportOf(name),
   });
   const report = check.vitest === true ? readReport(name) : undefined;
   const passed = report?.numPassedTests ?? (code === 0 ? 1 : 0);
-  // A run can fail without a failed test: an error outside of any, or no test at all. It must not count as a success.
+  // A run can fail without a failed test, because of an error outside any test or because no test ran. That must not
+  // count as a success.
   const failed = Math.max(report?.numFailedTests ?? 0, code === 0 ? 0 : 1);
   return { passed, failed, report };
 }
 
-/** Whether all files with a failed test pass without neighbours. */
+/** Returns whether all files with a failed test pass when they run in isolation. */
 async function passesAlone(check: Check, { report }: Ran): Promise<boolean> {
   if (report === undefined || failedTests(report).length === 0) return false;
   const files = report.testResults.filter(({ status }) => status === 'failed');
-  // Of a file that failed as a whole nothing tells which tests it has.
+  // If a file failed as a whole, the report does not list its tests.
   const whole = files.some(({ assertionResults }) => !assertionResults.some(({ status }) => status === 'failed'));
   if (files.some(({ name }) => !relative(ROOT, name).startsWith(RETRYABLE_DIRECTORY))) return false;
   if (whole || files.length > AGAIN_AT_MOST) return false;
-  console.log(`\n== ${check.name}, again and alone: ${files.map(({ name }) => relative(ROOT, name)).join(', ')}`);
+  console.log(`\n== ${check.name}, retrying in isolation: ${files.map(({ name }) => relative(ROOT, name)).join(', ')}`);
   const second = await runOnce(
     { ...check, workers: 1 },
     `${check.name}-again`,
@@ -144,7 +146,7 @@ function failedTests(report: Report | undefined): string[] {
   return tests.filter(({ status }) => status === 'failed').map(({ fullName }) => fullName.trim());
 }
 
-/** Builds with what the tests leave of the processors. Tests that wait for a program set it up themselves when this fails, and say why they cannot. */
+/** Builds the binaries at low priority. If this fails, tests that wait for a binary set it up themselves and report the cause. */
 async function provide(sets: readonly string[]): Promise<void> {
   for (const name of sets) await run([join(ROOT, 'tools/setup.cjs'), name], {}, constants.priority.PRIORITY_BELOW_NORMAL);
 }
@@ -170,7 +172,7 @@ function readReport(name: string): Report | undefined {
   try {
     return JSON.parse(readFileSync(reportOf(name), 'utf8')) as Report;
   } catch {
-    // Vitest ended before it could write one; its exit code tells the outcome.
+    // Vitest exited before it wrote a report. Its exit code determines the outcome.
     return undefined;
   }
 }
@@ -184,12 +186,12 @@ function printSummary(all: Outcome[]): void {
   }
   for (const name of all.flatMap(({ failures }) => failures)) console.log(`\nFAILED: ${name}`);
   for (const name of all.flatMap(({ unsteady }) => unsteady))
-    console.log(`\nUNSTEADY: it failed, and passed when it was run again alone: ${name}`);
+    console.log(`\nFLAKY: failed, then passed when retried in isolation: ${name}`);
   const seconds = all.reduce((sum, each) => sum + each.seconds, 0);
   const passed = all.reduce((sum, each) => sum + each.passed, 0);
   const failed = all.reduce((sum, each) => sum + each.failed, 0);
   console.log(`\nAll checks took ${(seconds / 60).toFixed(1)} min.`);
-  // Programs read this line.
+  // Scripts parse this line.
   console.log(`${passed} passed, ${failed} failed`);
   process.exitCode = failed === 0 ? 0 : 1;
 }

@@ -1,6 +1,7 @@
 /**
- * Writes the generated files of the Helm chart, and the manifests in deploy/kubernetes. Needs `npm run setup -- test`. The options in `config`
- * come from the table of options, everything else from values.yaml and its comments.
+ * Writes the generated files of the Helm chart, and the manifests in deploy/kubernetes. Requires `npm run setup --
+ * test`. The options under `config` come from the option table. Everything else comes from values.yaml and its
+ * comments.
  */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -14,7 +15,7 @@ import { program } from '../programs.ts';
 const ROOT = join(import.meta.dirname, '../..');
 const CHART = join(ROOT, 'deploy/helm/etcd-warden');
 const EXAMPLES = join(CHART, 'examples');
-/** Values whose content belongs to Kubernetes, which checks it. */
+/** These values are passed through to Kubernetes, which validates them. */
 const FREE = /^(?:affinity|nodeSelector|.*(?:resources|labels|podLabels|annotations|podAnnotations|seLinuxOptions))$/;
 
 type Schema = Readonly<Record<string, unknown>>;
@@ -27,7 +28,7 @@ interface Value {
 
 type Files = Readonly<Record<string, string>>;
 
-/** All generated files, by their path from the top of the project. */
+/** Returns all generated files, keyed by their path from the project root. */
 export function chartFiles(): Files {
   return { ...filesInChart(), ...Object.fromEntries(readdirSync(EXAMPLES).map((file) => [`deploy/kubernetes/${file}`, manifests(file)])) };
 }
@@ -41,7 +42,7 @@ function filesInChart(): Files {
   };
 }
 
-/** As `helm install` would send them, with the comments of the templates. */
+/** Renders the manifests that `helm install` would apply, including the template comments. */
 function manifests(example: string): string {
   const args = ['template', 'etcd-warden', CHART, '--namespace=etcd-warden', `--values=${join(EXAMPLES, example)}`];
   const rendered = execFileSync(program('helm'), args, { encoding: 'utf8' });
@@ -53,12 +54,12 @@ function manifests(example: string): string {
   return `${head}#\n# Rendered from the chart in deploy/helm, for installations without Helm.\n${plain}`;
 }
 
-/** The leaves of values.yaml. A comment describes what follows it. */
+/** Returns the leaves of values.yaml. Each comment describes the value that follows it. */
 function valuesOf(text: string): Value[] {
   const visit = (node: unknown, path: string, doc: string): Value[] => {
     if (isMap(node) && node.items.length > 0 && !FREE.test(path) && path !== 'config' && path !== 'clusterDefaults')
       return (node.items as Pair<Scalar<string>>[]).flatMap(({ key, value }, index) => {
-        // The first comment of a map belongs to the map, for this parser.
+        // This parser attaches the first comment in a map to the map itself.
         const comment = key.commentBefore ?? (index === 0 ? node.commentBefore : undefined);
         return visit(value, path === '' ? key.value : `${path}.${key.value}`, sentence(comment));
       });
@@ -83,7 +84,7 @@ function chartSchema(values: readonly Value[]): Schema {
     if (value.path === 'clusterDefaults') return [value.path, clusterSchema()];
     return [value.path, { description: value.doc, ...typeOf(value) }];
   });
-  // Charts that contain this one may pass `global` and `enabled`.
+  // Parent charts may pass `global` and `enabled`.
   return {
     $schema: 'http://json-schema.org/draft-07/schema#',
     ...objectOf(own, { global: { type: 'object' }, enabled: { type: 'boolean' } }),
@@ -98,7 +99,7 @@ function typeOf({ path, default: value }: Value): Schema {
 
 const clusterSchema = (): Schema => objectOf(OPTIONS.cluster.map(entryOf));
 
-/** With the options of all kinds: which of them fit together, etcd-warden checks itself. */
+/** Allows the options of all store types. etcd-warden itself validates the combination. */
 function storeSchema(): Schema {
   const { daemon: _, cluster: __, ...stores } = OPTIONS;
   const options = Object.values(stores).flat();
@@ -109,7 +110,7 @@ function storeSchema(): Schema {
 
 type Entry = readonly [path: string, schema: Schema | undefined];
 
-/** A secret has no place in a ConfigMap: only its file may be named. */
+/** Secrets must not be stored in a ConfigMap, so only their file options are allowed. */
 function entryOf(option: Option): Entry {
   if (option.format === 'secret') return [option.path, undefined];
   const isList = Array.isArray(option.default) || LISTS.has(option.format);
@@ -117,7 +118,7 @@ function entryOf(option: Option): Entry {
   return [option.path, { description: option.doc, ...(option.choices === undefined ? { type } : { enum: option.choices }) }];
 }
 
-/** Nests `backup.schedule` in `backup`. Other keys are refused. */
+/** Builds a nested schema, with `backup.schedule` under `backup`. Unknown keys are rejected. */
 function objectOf(entries: readonly Entry[], more: Readonly<Record<string, Schema>> = {}): Schema {
   const groups = Map.groupBy(
     entries.filter(([, schema]) => schema !== undefined),
@@ -133,9 +134,9 @@ function objectOf(entries: readonly Entry[], more: Readonly<Record<string, Schem
 function valuesMarkdown(values: readonly Value[]): string {
   const rows = values.map(({ path, default: value, doc }) => `| \`${path}\` | ${code(value)} | ${doc} |`);
   const { daemon, cluster, ...stores } = OPTIONS;
-  return `# Values of the chart
+  return `# Chart values
 
-<!-- Written by tools/kubernetes/chart.ts from values.yaml and the table of options: do not edit. -->
+<!-- Generated by tools/kubernetes/chart.ts from values.yaml and the option table: do not edit. -->
 
 [docs/kubernetes.md](../../../docs/kubernetes.md) explains the installation.
 
@@ -143,7 +144,7 @@ function valuesMarkdown(values: readonly Value[]): string {
 |---|---|---|
 ${rows.join('\n')}
 
-\`config\` is the [configuration file](../../../docs/configuration.md) of etcd-warden. Secrets do not belong there: put them into \`existingSecret\`.
+\`config\` is the etcd-warden [configuration file](../../../docs/configuration.md). Do not put secrets there: use \`existingSecret\`.
 
 ${section('config', daemon)}
 ${section('config.clusters.NAME', cluster)}
@@ -173,7 +174,7 @@ function write(files: Files): void {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  // Helm refuses values that the schema does not have yet.
+  // Write the schema first, because Helm rejects values that it does not list.
   write(filesInChart());
   write(chartFiles());
 }

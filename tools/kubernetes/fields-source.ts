@@ -1,15 +1,15 @@
-/** Reads the two sources of the table of fields: messages of .proto files, and Go structs with their tags. */
+/** Parses the two sources of the field table: messages in .proto files, and Go structs with their tags. */
 
 export interface ProtoField {
   readonly name: string;
   readonly number: number;
-  /** As in the file: `string`, `PodSpec` or `.k8s.io.api.core.v1.PodSpec`. Of a map: the type of its values. */
+  /** The type as written in the file: `string`, `PodSpec` or `.k8s.io.api.core.v1.PodSpec`. For a map, this is the value type. */
   readonly type: string;
   readonly form: 'one' | 'list' | 'map';
 }
 
 export interface GoField {
-  /** In JSON. Empty for an embedded struct: JSON has the struct's fields in its place. */
+  /** The JSON name. It is empty for an embedded struct, whose fields are inlined in JSON. */
   readonly name: string;
   readonly pointer: boolean;
   readonly omitEmpty: boolean;
@@ -17,11 +17,11 @@ export interface GoField {
 }
 
 export interface GoStruct {
-  /** By number in protobuf, in the order of the struct, which is the order in JSON. */
+  /** The fields by protobuf number, in struct order, which is also the JSON order. */
   readonly fields: ReadonlyMap<number, GoField>;
   /** True if it has apiVersion and kind. */
   readonly kind: boolean;
-  /** True if a function writes its JSON. */
+  /** True if it has a custom MarshalJSON function. */
   readonly ownJson: boolean;
 }
 
@@ -55,7 +55,7 @@ function goField(own: string, type: string, tags: string): [number, GoField][] {
   const number = /protobuf:"\w+,(\d+)/.exec(tags)?.[1];
   if (number === undefined) return [];
   const [tag = '', ...options] = (/json:"([^"]*)"/.exec(tags)?.[1] ?? '').split(',');
-  // JSON leaves out `-`; such fields matter to the functions that write special types.
+  // JSON omits fields tagged `-`, but the serializers of special types need them.
   const name = tag === '-' ? '' : tag;
   const omits = { omitEmpty: options.includes('omitempty'), omitZero: options.includes('omitzero') };
   return [[Number(number), { name: name || own, pointer: type.startsWith('*'), ...omits }]];

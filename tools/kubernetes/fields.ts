@@ -1,6 +1,7 @@
 /**
- * Writes src/kubernetes/fields.json: the fields of all kinds that Kubernetes stores as protobuf. Needs Go, which fetches the
- * modules. Numbers and types come from the .proto files; names, order and what JSON shows of empty fields come from the Go structs.
+ * Writes src/kubernetes/fields.json, which lists the fields of all kinds that Kubernetes stores as protobuf. Requires
+ * Go to download the modules. Field numbers and types come from the .proto files. Names, order and the JSON form of
+ * empty fields come from the Go structs.
  */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -9,11 +10,11 @@ import { basename, dirname, join } from 'node:path';
 import { messagesOf, structsOf, type GoField, type GoStruct, type ProtoField } from './fields-source.ts';
 
 const MODULES = ['k8s.io/api', 'k8s.io/apimachinery', 'k8s.io/apiextensions-apiserver', 'k8s.io/kube-aggregator'];
-/** Newest first. The others add what later releases dropped, because an old database may hold it. */
+/** The newest release comes first. Older ones add what was removed later, because an old database may still contain it. */
 const RELEASES = ['v0.37.4', 'v0.36.8', 'v0.35.12', 'v0.34.13', 'v0.33.13', 'v0.24.3'];
 const TARGET = join(import.meta.dirname, '../../src/kubernetes/fields.json');
 
-/** Functions of Kubernetes write the JSON of these types, and src/kubernetes/special.ts does the same. */
+/** Kubernetes has custom JSON serializers for these types. src/kubernetes/special.ts implements the same ones. */
 const SPECIAL = new Set(
   'FieldsV1 IntOrString JSON JSONSchemaPropsOrArray JSONSchemaPropsOrBool JSONSchemaPropsOrStringArray MicroTime Quantity RawExtension Time'.split(
     ' ',
@@ -28,25 +29,25 @@ const SCALARS: Readonly<Record<string, string>> = {
   int64: ':int',
 };
 
-/** Go has a plain list in place of the message, and so has JSON. */
+/** Applies where Go and JSON use a plain list instead of the message. */
 const LIST = { name: '', pointer: false, omitEmpty: false, omitZero: false };
-/** Of special types: present or not, nothing more. */
+/** Applies to the fields of special types, which are simply present or absent. */
 const UNTAGGED = { pointer: true, omitEmpty: true, omitZero: false };
 
 interface Message {
   readonly fields: readonly Field[];
-  /** Undefined if Go has a list or a map in place of a struct. */
+  /** Undefined if Go uses a list or a map instead of a struct. */
   readonly struct: GoStruct | undefined;
 }
 
 interface Field extends ProtoField, GoField {
-  /** Newer releases dropped it. */
+  /** True if newer releases removed the field. */
   readonly dropped?: boolean;
 }
 
-/** By full name, such as `k8s.io.api.core.v1.Pod`. */
+/** Messages are keyed by full name, such as `k8s.io.api.core.v1.Pod`. */
 const messages = new Map<string, Message>();
-/** Names in the table by package, such as `apps/v1` for `k8s.io.api.apps.v1`. */
+/** Maps each package to its name in the table, such as `k8s.io.api.apps.v1` to `apps/v1`. */
 const packages = new Map<string, string>();
 
 for (const release of RELEASES) for (const module of MODULES) readModule(module, folderOf(module, release));
@@ -87,7 +88,7 @@ function addMessage(name: string, struct: GoStruct | undefined, protoFields: rea
   else messages.set(name, { ...newer, fields: [...newer.fields, ...dropped.map((field) => ({ ...field, dropped: true }))] });
 }
 
-/** One line for each message, as src/kubernetes/fields.ts reads it. */
+/** Formats one line per message, in the format that src/kubernetes/fields.ts reads. */
 function table(): string {
   const reached = new Set(
     [...messages].flatMap(([name, { struct }]) => (struct?.kind === true || lastOf(name) === 'WatchEvent' ? [name] : [])),
@@ -96,9 +97,9 @@ function table(): string {
   for (const name of reached) {
     const { struct, fields } = messages.get(name) ?? { struct: undefined, fields: [] };
     const untagged = fields.some(({ number, dropped }) => dropped !== true && struct?.fields.has(number) === false);
-    if (struct === undefined && fields.length !== 1) throw new Error(`the Go struct or the message of ${name} was not found`);
+    if (struct === undefined && fields.length !== 1) throw new Error(`cannot find the Go struct or the protobuf message for ${name}`);
     if ((struct?.ownJson === true || untagged) && !SPECIAL.has(lastOf(name)))
-      throw new Error(`${name} has a JSON of its own: write it in src/kubernetes/special.ts`);
+      throw new Error(`${name} has a custom JSON format: implement it in src/kubernetes/special.ts`);
     for (const { type } of fields) if (SCALARS[type] === undefined) reached.add(fullName(type, name));
     const home = packages.get(packageOf(name)) ?? '';
     const line = [lastOf(name), ...fields.map((field, index) => written(field, fields[index - 1]?.number ?? 0, name))];
@@ -113,14 +114,14 @@ function written(field: Field, previous: number, message: string): string {
   const scalar = SCALARS[field.type];
   const single = field.form === 'one';
   const struct = scalar === undefined && messages.get(fullName(field.type, message))?.struct !== undefined;
-  // Go's omitempty leaves out no structs.
+  // Go's omitempty never omits a struct.
   const omits = field.name === '' || field.dropped === true || field.omitZero || (field.omitEmpty && !(single && struct && !field.pointer));
   const slice = single && (field.type === 'bytes' || (scalar === undefined && !struct));
   const marks = [{ one: '', list: '[]', map: '{}' }[field.form], field.pointer || (slice && !omits) ? '*' : '', omits ? '' : '!'];
   return [field.name, number, scalar ?? `:${reference(field.type, message)}`, ...marks].join('');
 }
 
-/** Without a package if the message is in the same one, in `meta` or in `v1`, which are searched in this order. */
+/** Omits the package if the message is in the same package, in `meta` or in `v1`, which are searched in that order. */
 function reference(type: string, message: string): string {
   const full = fullName(type, message);
   const name = lastOf(full);

@@ -1,7 +1,7 @@
 /**
- * Writes src/kubernetes/resources-table.ts: the kinds that Kubernetes stores in etcd, with their names and keys. Needs `npm run setup -- test`.
- * The names come from the discovery of a real API server. The keys are those under which it stores one object of each kind. What such an
- * object looks like is read from the tests of the same release.
+ * Writes src/kubernetes/resources-table.ts, which lists the kinds that Kubernetes stores in etcd, with their names and
+ * keys. Requires `npm run setup -- test`. The names come from the discovery API of a real API server. The keys are
+ * found by creating one object of each kind. The sample objects come from the tests of the same Kubernetes release.
  */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -25,7 +25,7 @@ interface Served {
 
 interface Kind extends Served {
   readonly group: string;
-  /** The preferred one first. */
+  /** The preferred version comes first. */
   readonly versions: readonly string[];
 }
 
@@ -56,7 +56,7 @@ export const TABLE: readonly Row[] = [${rows.join(',\n')}];
 );
 execFileSync(join(ROOT, 'node_modules/.bin/oxfmt'), [TARGET]);
 
-/** In the order of the server, which is that of their priority. */
+/** Returns the kinds in the server's order, which is their priority order. */
 async function storedKinds(from: Apiserver): Promise<Kind[]> {
   interface Group {
     readonly name: string;
@@ -68,7 +68,7 @@ async function storedKinds(from: Apiserver): Promise<Kind[]> {
     for (const { version } of versions) {
       const { resources } = (await from.get<{ resources: readonly Served[] }>(urlOf(group, version))).body;
       for (const served of resources) {
-        // The others are parts of objects, or answers that are never stored.
+        // Skip subresources, and resources that are never stored.
         if (served.name.includes('/') || !['create', 'get'].every((verb) => served.verbs.includes(verb))) continue;
         const id = `${served.name}.${group}`;
         const known = kinds.get(id) ?? { ...served, group, versions: [] };
@@ -83,7 +83,7 @@ function urlOf(group: string, version: string): string {
   return group === '' ? `/api/${version}` : `/apis/${group}/${version}`;
 }
 
-/** One object of each kind, by `GROUP/VERSION/PLURAL`: JSON in the source of a Go program. */
+/** Reads one sample object per kind, keyed by `GROUP/VERSION/PLURAL`. The samples are JSON embedded in Go source. */
 function readSamples(): Map<string, Sample> {
   const goModule = { cwd: join(ROOT, 'tools/go/kubernetes'), encoding: 'utf8' } as const;
   const folder = execFileSync('go', ['list', '-m', '-f', '{{.Dir}}', 'k8s.io/kubernetes'], goModule).trim();
@@ -91,7 +91,7 @@ function readSamples(): Map<string, Sample> {
   const found = source.matchAll(/gvr\("(.*)", "(.*)", "(.*)"\): \{\s*Stub:\s*([^]*?),\s*(?:\/\/.*\s*)?[A-Z]\w+:/g);
   return new Map(
     [...found].map(([, group, version, plural, expression = '']) => {
-      // Texts, and names of variables between them: an image and a namespace.
+      // The expression concatenates string literals with two variables: an image and a namespace.
       const texts = [...expression.matchAll(/`([^`]*)`|\b(image|namespace)\b/g)];
       const json = texts.map(([, text, variable]) => text ?? (variable === 'namespace' ? NAMESPACE : 'busybox')).join('');
       return [`${group}/${version}/${plural}`, JSON.parse(json) as Sample];
@@ -99,11 +99,11 @@ function readSamples(): Map<string, Sample> {
   );
 }
 
-/** Creates an object and looks where it went: the part of its key between `/registry/` and the names. */
+/** Creates an object and returns the part of its etcd key between `/registry/` and the namespace or name. */
 async function pathOf(kind: Kind, all: ReadonlyMap<string, Sample>, to: Apiserver, etcd: Cluster): Promise<string> {
   const { group, name: plural, namespaced } = kind;
   const version = kind.versions.find((each) => all.has(`${group}/${each}/${plural}`));
-  if (version === undefined) throw new Error(`${SAMPLES} has no object of the kind ${plural}.${group}`);
+  if (version === undefined) throw new Error(`${SAMPLES} has no sample object for ${plural}.${group}`);
   const sample = all.get(`${group}/${version}/${plural}`)!;
   const before = new Set(await keysOf(etcd));
   await create(to, `${urlOf(group, version)}/${namespaced ? `namespaces/${NAMESPACE}/` : ''}${plural}`, sample);
@@ -119,10 +119,11 @@ async function keysOf(etcd: Cluster): Promise<string[]> {
 
 async function create(to: Apiserver, path: string, object: object): Promise<void> {
   const { status, body } = await to.post<{ message?: string }>(path, JSON.stringify(object));
-  if (status !== 201) throw new Error(`${path} answered ${status}: ${body.message}`);
+  if (status !== 201) throw new Error(`${path} responded with status ${status}: ${body.message}`);
 }
 
 function rowOf({ group, versions, kind, name: plural, singularName, shortNames = [], namespaced }: Kind, path: string): string {
-  if (singularName !== kind.toLowerCase()) throw new Error(`${kind} has the singular ${singularName}, for which the table has no place`);
+  if (singularName !== kind.toLowerCase())
+    throw new Error(`${kind} has the singular name ${singularName}, which the table cannot represent`);
   return JSON.stringify([group, versions[0], kind, plural, shortNames, namespaced, ...(path === plural ? [] : [path])]);
 }

@@ -1,7 +1,7 @@
-/** Alerts on backups. */
+/** Defines the backup alerts. */
 import type { AlertGroup } from './types.ts';
 
-/** Several daemons may export the same cluster. This takes the largest value of those that work for the cluster now. */
+/** Several daemons may export metrics for the same cluster. This takes the maximum over the daemons that are currently active for it. */
 export function working(series: string, by = 'cluster'): string {
   return `max by (${by}) (${series} and on (cluster, instance) etcd_warden_leader == 1)`;
 }
@@ -19,10 +19,10 @@ export const BACKUP_ALERTS: AlertGroup = {
       expr: 'absent(etcd_warden_build_info)',
       after: '10m',
       severity: 'critical',
-      summary: 'Prometheus gets no metrics from etcd-warden: backups may have stopped',
-      means: 'The daemon is down, or Prometheus cannot reach it. No other alert on backups works meanwhile.',
-      look: "`systemctl status etcd-warden`, the daemon's log, and the target in Prometheus. If `http.listen` is 127.0.0.1, only the same machine reaches it.",
-      act: 'Start the daemon. If its log shows exit code 2, `etcd-warden config check` lists the errors in the configuration.',
+      summary: 'Prometheus receives no metrics from etcd-warden: backups may have stopped',
+      means: 'The daemon is down, or Prometheus cannot reach it. No other backup alert works in the meantime.',
+      look: '`systemctl status etcd-warden`, the daemon log, and the target in Prometheus. If `http.listen` is 127.0.0.1, it is reachable only from the same host.',
+      act: 'Start the daemon. If its log shows exit code 2, `etcd-warden config check` lists the configuration errors.',
     },
     {
       name: 'EtcdWardenBackupTooOld',
@@ -31,7 +31,7 @@ export const BACKUP_ALERTS: AlertGroup = {
       after: '5m',
       severity: 'critical',
       summary: 'The newest complete backup of {{ $labels.cluster }} is {{ $value | humanizeDuration }} old',
-      look: "`etcd-warden status`, `etcd-warden list`, and the daemon's log for the reason of each failure. If only [`watch`](watch.md) knows the cluster: the machine or CronJob that takes its backups.",
+      look: '`etcd-warden status`, `etcd-warden list`, and the daemon log for the cause of each failure. If the cluster is only [watched](watch.md), check the host or CronJob that takes its backups.',
     },
     {
       name: 'EtcdWardenNoBackup',
@@ -40,7 +40,7 @@ export const BACKUP_ALERTS: AlertGroup = {
       after: '1h',
       severity: 'critical',
       summary: 'There is no complete backup of {{ $labels.cluster }}',
-      look: "The daemon's log, and `etcd-warden list`.",
+      look: 'The daemon log, and `etcd-warden list`.',
     },
     {
       name: 'EtcdWardenBackupsFail',
@@ -48,25 +48,25 @@ export const BACKUP_ALERTS: AlertGroup = {
       expr: `${working('etcd_warden_backup_consecutive_failures')} >= 3`,
       severity: 'warning',
       summary: 'The last {{ $value }} attempts to back up {{ $labels.cluster }} failed',
-      look: "The daemon's log, and the `code` of `etcd_warden_backup_failures_total` ([codes](errors.md)).",
+      look: 'The daemon log, and the `code` label of `etcd_warden_backup_failures_total` ([codes](errors.md)).',
     },
     {
       name: 'EtcdWardenBackupUnproved',
       finding: 'backup-unproved',
-      // Not while there are no new backups: another alert tells that.
+      // This does not fire while there are no new backups, because another alert covers that.
       expr: `time() - ${PROVED} > ${TWO_DAYS} and on (cluster) ${NEWEST} > on (cluster) ${PROVED}`,
       after: '1h',
       severity: 'warning',
       summary: 'No member has confirmed a backup of {{ $labels.cluster }} for {{ $value | humanizeDuration }}',
-      look: '`etcd-warden show latest` names the reason.',
+      look: '`etcd-warden show latest` shows the reason.',
     },
     {
       name: 'EtcdWardenBackupSuspect',
       finding: 'newest-suspect',
       expr: `${working('etcd_warden_backup_suspect')} == 1`,
       severity: 'critical',
-      summary: 'The newest backup of {{ $labels.cluster }} differs from the members',
-      look: '`etcd-warden show latest`, then `etcd-warden status` for alarms and differing members.',
+      summary: 'The newest backup of {{ $labels.cluster }} does not match the data on the members',
+      look: '`etcd-warden show latest`, then `etcd-warden status` for alarms and inconsistent members.',
     },
     {
       name: 'EtcdWardenCopiesMissing',
@@ -74,25 +74,25 @@ export const BACKUP_ALERTS: AlertGroup = {
       expr: `${working('etcd_warden_backup_copies_missing', 'cluster, store')} > 0`,
       after: '2h',
       severity: 'warning',
-      summary: 'Store {{ $labels.store }} lacks {{ $value }} backups of {{ $labels.cluster }}',
-      look: "The daemon's log, and `etcd-warden list`.",
+      summary: 'Store {{ $labels.store }} is missing {{ $value }} backups of {{ $labels.cluster }}',
+      look: 'The daemon log, and `etcd-warden list`.',
     },
     {
       name: 'EtcdWardenVerifyFailed',
       finding: 'verification-failed',
       expr: `${working('etcd_warden_verify_failed', 'cluster, store')} == 1`,
       severity: 'critical',
-      summary: 'The newest backup of {{ $labels.cluster }} on {{ $labels.store }} is damaged',
-      look: '`etcd-warden verify latest` names the first damaged place.',
+      summary: 'The newest backup of {{ $labels.cluster }} in store {{ $labels.store }} is damaged',
+      look: '`etcd-warden verify latest` shows the first damaged location.',
     },
     {
       name: 'EtcdWardenVerifyOverdue',
       expr: `time() - ${working('etcd_warden_verify_last_success_timestamp_seconds{level="stored"}', 'cluster, store')} > ${TWO_DAYS}`,
       after: '1h',
       severity: 'warning',
-      summary: 'No backup of {{ $labels.cluster }} on {{ $labels.store }} was verified for {{ $value | humanizeDuration }}',
-      means: 'The daemon would not notice damage to the backups in this store.',
-      look: "The daemon's log, and `verify.schedule` in the configuration.",
+      summary: 'No backup of {{ $labels.cluster }} in store {{ $labels.store }} has been verified for {{ $value | humanizeDuration }}',
+      means: 'Damage to the backups in this store would go undetected.',
+      look: 'The daemon log, and `verify.schedule` in the configuration.',
       act: 'Run `etcd-warden verify latest`.',
     },
     {
@@ -100,8 +100,8 @@ export const BACKUP_ALERTS: AlertGroup = {
       finding: 'drill-failed',
       expr: `${working('etcd_warden_drill_failed', 'cluster, store')} == 1`,
       severity: 'critical',
-      summary: 'A test restore of {{ $labels.cluster }} from {{ $labels.store }} has the wrong content',
-      look: 'Run `etcd-warden drill` again: its output names the difference.',
+      summary: 'A restore drill of {{ $labels.cluster }} from {{ $labels.store }} produced wrong data',
+      look: 'Rerun `etcd-warden drill`: its output shows the difference.',
     },
     {
       name: 'EtcdWardenDrillOverdue',
@@ -109,8 +109,8 @@ export const BACKUP_ALERTS: AlertGroup = {
       expr: `${working('etcd_warden_drill_overdue', 'cluster, store')} == 1`,
       after: '1h',
       severity: 'warning',
-      summary: 'No test restore of {{ $labels.cluster }} from {{ $labels.store }} has succeeded recently',
-      look: "The daemon's log for the reason, such as no free space or no etcd program ([rules](drill.md)).",
+      summary: 'No restore drill of {{ $labels.cluster }} from {{ $labels.store }} has succeeded recently',
+      look: 'The daemon log for the cause, such as no free space or a missing etcd binary ([rules](drill.md)).',
     },
     {
       name: 'EtcdWardenStoreUnreachable',
@@ -119,7 +119,7 @@ export const BACKUP_ALERTS: AlertGroup = {
       after: '1h',
       severity: 'warning',
       summary: 'The daemon cannot list store {{ $labels.store }} of {{ $labels.cluster }}',
-      look: '`etcd-warden config check --connect` names the reason.',
+      look: '`etcd-warden config check --connect` shows the cause.',
     },
     {
       name: 'EtcdWardenWatchIncomplete',
@@ -127,8 +127,8 @@ export const BACKUP_ALERTS: AlertGroup = {
       expr: 'max by (instance) (etcd_warden_finding{code="watch-incomplete"}) == 1',
       after: '1h',
       severity: 'warning',
-      summary: 'etcd-warden on {{ $labels.instance }} cannot see all clusters that it should watch',
-      look: "The daemon's log, and `etcd-warden config check --connect`.",
+      summary: 'etcd-warden on {{ $labels.instance }} cannot discover all clusters that it should watch',
+      look: 'The daemon log, and `etcd-warden config check --connect`.',
     },
     {
       name: 'EtcdWardenChangesBehind',
@@ -136,8 +136,8 @@ export const BACKUP_ALERTS: AlertGroup = {
       expr: `${working('etcd_warden_changes_lag_seconds')} and on (cluster) max by (cluster) (etcd_warden_finding{code="changes-behind"}) == 1`,
       after: '5m',
       severity: 'warning',
-      summary: 'The newest moment of {{ $labels.cluster }} that can be restored is {{ $value | humanizeDuration }} old',
-      look: "The daemon's log, and `etcd_warden_changes_waiting_bytes`: at `changes.limit` the recording stops.",
+      summary: 'The latest restorable point in time of {{ $labels.cluster }} is {{ $value | humanizeDuration }} old',
+      look: 'The daemon log, and `etcd_warden_changes_waiting_bytes`: change log recording stops at `changes.limit`.',
     },
     {
       name: 'EtcdWardenGenerationUnaccepted',
@@ -145,7 +145,7 @@ export const BACKUP_ALERTS: AlertGroup = {
       expr: `${working('etcd_warden_generation_unaccepted')} == 1`,
       after: '10m',
       severity: 'warning',
-      summary: 'The history of {{ $labels.cluster }} does not continue its earlier backups',
+      summary: 'The history of {{ $labels.cluster }} does not continue from its earlier backups',
       look: '`etcd-warden list` shows both generations.',
     },
     {
@@ -154,36 +154,36 @@ export const BACKUP_ALERTS: AlertGroup = {
       severity: 'critical',
       summary: 'There is no space for backups of {{ $labels.cluster }}',
       means: 'The last backup failed because a disk was full.',
-      look: "The daemon's log names the disk.",
-      act: 'Free some space, or keep fewer backups: `etcd-warden prune --dry-run` shows which ones the rules keep.',
+      look: 'The daemon log shows which disk is full.',
+      act: 'Free up space, or keep fewer backups: `etcd-warden prune --dry-run` shows which backups the retention rules keep.',
     },
     {
       name: 'EtcdWardenRetentionFails',
       expr: 'sum by (instance) (increase(etcd_warden_jobs_total{verb="prune",outcome!="ok"}[1d])) > 0',
       severity: 'warning',
-      summary: 'The daemon cannot remove old backups',
-      means: 'Removing old backups failed within the last day.',
-      look: "The daemon's log, and `etcd-warden prune --dry-run`.",
+      summary: 'The daemon cannot prune old backups',
+      means: 'Pruning old backups failed within the last day.',
+      look: 'The daemon log, and `etcd-warden prune --dry-run`.',
       act: 'Fix the cause before the store is full.',
     },
     {
       name: 'EtcdWardenMessagesFail',
       expr: 'sum by (instance, receiver) (increase(etcd_warden_messages_total{outcome="failed"}[6h])) >= 3 unless sum by (instance, receiver) (increase(etcd_warden_messages_total{outcome="ok"}[6h])) > 0',
       severity: 'warning',
-      summary: 'No message of etcd-warden reaches {{ $labels.receiver }}',
-      means: 'All messages of the last six hours failed. This receiver would not tell you about failed backups.',
-      look: "The daemon's log, and `etcd-warden notify test`.",
-      act: 'Correct the address or the key of the [receiver](messages.md). The daemon keeps trying.',
+      summary: 'etcd-warden cannot deliver notifications to {{ $labels.receiver }}',
+      means: 'All notifications in the last six hours failed. This receiver would not notify you of failed backups.',
+      look: 'The daemon log, and `etcd-warden notify test`.',
+      act: 'Fix the URL or the key of the [receiver](messages.md). The daemon keeps retrying.',
     },
     {
       name: 'EtcdWardenReloadRefused',
       expr: 'etcd_warden_config_reload_failed == 1',
       after: '5m',
       severity: 'warning',
-      summary: 'The new configuration of etcd-warden has errors, so the daemon still uses the old one',
-      means: 'The daemon could not start again with the new configuration.',
+      summary: 'The new etcd-warden configuration is invalid, so the daemon still uses the old one',
+      means: 'The daemon would fail to restart with the new configuration.',
       look: '`etcd-warden config check` lists every error.',
-      act: 'Correct the errors, then run `systemctl reload etcd-warden`.',
+      act: 'Fix the errors, then run `systemctl reload etcd-warden`.',
     },
     {
       name: 'EtcdWardenSchedulerStuck',
@@ -191,8 +191,8 @@ export const BACKUP_ALERTS: AlertGroup = {
       expr: 'time() - etcd_warden_scheduler_last_tick_timestamp_seconds > 300',
       after: '5m',
       severity: 'critical',
-      summary: 'The scheduler of etcd-warden has stopped',
-      look: "The load of the machine, and the daemon's log.",
+      summary: 'The etcd-warden scheduler has stopped',
+      look: 'The host load, and the daemon log.',
     },
   ],
 };

@@ -1,4 +1,4 @@
-/** Alerts on what the doctor finds. */
+/** Defines the alerts on doctor findings. */
 import { BACKUP_FINDINGS } from '../../src/telemetry/findings/backups.ts';
 import { CERTIFICATE_FINDINGS } from '../../src/telemetry/findings/certificates.ts';
 import { FINDINGS, type FindingCode } from '../../src/telemetry/findings/findings.ts';
@@ -12,8 +12,8 @@ const EXPIRES = 'etcd_warden_certificate_expires_timestamp_seconds';
 const DAY_S = 86_400;
 
 /**
- * The doctor knows how long each certificate is valid, and what is soon for it. The limits here only
- * choose which kind of certificate the alert names.
+ * The doctor decides what "soon" means for each certificate, based on its validity period. The thresholds here only
+ * select which kind of certificate the alert names.
  */
 function expiring(code: FindingCode, days: number, authorityDays: number): string {
   const soon = [`{certificate!="ca"}) - time() < ${days * DAY_S}`, `{certificate="ca"}) - time() < ${authorityDays * DAY_S}`];
@@ -21,9 +21,9 @@ function expiring(code: FindingCode, days: number, authorityDays: number): strin
   return `(${series}) and on (cluster) max by (cluster) (etcd_warden_finding{code="${code}"}) == 1`;
 }
 
-const LOOK = '`etcd-warden doctor` shows the measurements, and commands for this cluster.';
+const LOOK = '`etcd-warden doctor` shows the measurements, and suggests commands for this cluster.';
 
-/** These have a metric of their own, so the alert has a value. */
+/** These findings have their own metric, so the alert has a value. */
 const MEASURED: readonly Alert[] = [
   {
     name: 'EtcdCertificateExpired',
@@ -53,7 +53,7 @@ const MEASURED: readonly Alert[] = [
   {
     name: 'EtcdWardenLeaderChanges',
     finding: 'leader-changes',
-    // Each daemon counts at most one change a minute, and leaves out those of its own maintenance.
+    // Each daemon counts at most one change per minute, and excludes changes caused by its own maintenance.
     expr: 'max by (cluster) (increase(etcd_warden_etcd_leader_changes_total[1h])) >= 4',
     after: '5m',
     severity: 'warning',
@@ -62,7 +62,7 @@ const MEASURED: readonly Alert[] = [
   },
 ];
 
-/** The others need `--upgrade`, or an object in a store, so the daemon never finds them. */
+/** The daemon can report these findings. The others require `--upgrade` or an object in a store. */
 const SCHEDULED: readonly FindingCode[] = [
   ...keysOf(LEADERSHIP_FINDINGS),
   ...keysOf(MEMBER_FINDINGS),
@@ -77,11 +77,11 @@ function keysOf<Code extends FindingCode>(topic: Readonly<Record<Code, unknown>>
   return Object.keys(topic) as Code[];
 }
 
-/** @param others alerts that already stand for a finding */
+/** @param others the alerts that already cover a finding */
 export function doctorAlerts(others: readonly Alert[]): AlertGroup {
   const known = new Set([...others, ...MEASURED].flatMap((alert) => ('finding' in alert ? alert.finding : [])));
   const alerts = SCHEDULED.filter((code) => !known.has(code)).map(alertOn);
-  return { name: 'etcd-warden-doctor', title: 'The doctor', alerts: [...MEASURED, ...alerts] };
+  return { name: 'etcd-warden-doctor', title: 'Doctor findings', alerts: [...MEASURED, ...alerts] };
 }
 
 function alertOn(code: FindingCode): Alert {

@@ -1,12 +1,12 @@
-/** Alerts on etcd's own metrics. */
+/** Defines the alerts on etcd's own metrics. */
 import { TROUBLE } from '../../src/telemetry/limits.ts';
 import type { AlertGroup } from './types.ts';
 
 const JOB = 'job=~".*etcd.*",job!~".*warden.*"';
-/** gRPC codes for failures of etcd, not for mistakes of the caller. */
+/** These gRPC codes indicate server failures rather than client errors. */
 const FAILURES = 'Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded';
 
-/** Releases with bugs that lose data or make members differ. */
+/** These releases have bugs that cause data loss or inconsistency between members. */
 export const BAD_RELEASES = '3[.]4[.][0-3]|3[.]5[.][0-5]';
 
 function p99(histogram: string, labels = JOB, by = 'job, instance'): string {
@@ -15,12 +15,12 @@ function p99(histogram: string, labels = JOB, by = 'job, instance'): string {
 
 export const ETCD_ALERTS: AlertGroup = {
   name: 'etcd',
-  title: 'etcd itself',
+  title: 'etcd',
   alerts: [
     {
       name: 'EtcdNoLeader',
       finding: 'no-quorum',
-      // A stopped member has no series of its own, so this uses `up` as well.
+      // A stopped member exports no series, so the expression also uses `up`.
       expr: `max by (job) (etcd_server_has_leader{${JOB}}) == 0 or count by (job) (up{${JOB}} == 0) unless on (job) max by (job) (etcd_server_has_leader{${JOB}}) == 1`,
       after: '1m',
       severity: 'critical',
@@ -34,7 +34,7 @@ export const ETCD_ALERTS: AlertGroup = {
       after: '3m',
       severity: 'critical',
       summary: 'Only {{ $value }} members of {{ $labels.job }} are up',
-      look: '`etcd-warden member list`, and the machines of the missing members.',
+      look: '`etcd-warden member list`, and the hosts of the missing members.',
     },
     {
       name: 'EtcdMemberDown',
@@ -43,7 +43,7 @@ export const ETCD_ALERTS: AlertGroup = {
       after: '10m',
       severity: 'warning',
       summary: '{{ $labels.instance }} of {{ $labels.job }} is down',
-      look: 'The log of etcd on this machine.',
+      look: 'The etcd log on this host.',
     },
     {
       name: 'EtcdLeaderChanges',
@@ -52,24 +52,24 @@ export const ETCD_ALERTS: AlertGroup = {
       after: '5m',
       severity: 'warning',
       summary: 'The leader of {{ $labels.job }} changed {{ $value | humanize }} times in 15 minutes',
-      look: '`EtcdSlowFsync`, `EtcdSlowPeers`, and the load of the machines.',
+      look: '`EtcdSlowFsync`, `EtcdSlowPeers`, and the load on the hosts.',
     },
     {
       name: 'EtcdSlowFsync',
       expr: `${p99('etcd_disk_wal_fsync_duration_seconds')} > ${TROUBLE.fsyncSeconds}`,
       after: '10m',
       severity: 'warning',
-      summary: 'The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} to sync the log',
-      means: 'Every write waits for the disk. From half a second on, the cluster elects new leaders.',
-      look: 'Other programs that write to this disk, such as backups and container images: `iotop`.',
-      act: 'Move these programs to another disk, or etcd to a faster one.',
+      summary: 'WAL fsync on {{ $labels.instance }} takes {{ $value | humanizeDuration }}',
+      means: 'Every write waits for the disk. Latencies of half a second or more cause leader elections.',
+      look: '`iotop`, for other processes that write to this disk, such as backups and container image pulls.',
+      act: 'Move those processes to a different disk, or move etcd to a faster disk.',
     },
     {
       name: 'EtcdSlowCommit',
       expr: `${p99('etcd_disk_backend_commit_duration_seconds')} > 0.25`,
       after: '10m',
       severity: 'warning',
-      summary: 'The database of {{ $labels.instance }} takes {{ $value | humanizeDuration }} to commit',
+      summary: 'Database commits on {{ $labels.instance }} take {{ $value | humanizeDuration }}',
       means: 'The disk is slow, or the database is large and fragmented.',
       look: '`EtcdSlowFsync`, and the free space inside the database in `etcd-warden status`.',
       act: 'Use a faster disk, or try `etcd-warden defrag --dry-run`.',
@@ -79,44 +79,44 @@ export const ETCD_ALERTS: AlertGroup = {
       expr: `sum by (job) (rate(etcd_server_proposals_failed_total{${JOB}}[15m])) > 0.1`,
       after: '15m',
       severity: 'warning',
-      summary: '{{ $labels.job }} loses {{ $value | humanize }} writes each second',
-      means: 'Writes fail because no majority of the members accepts them.',
+      summary: '{{ $labels.job }} has {{ $value | humanize }} failed proposals per second',
+      means: 'Writes fail because they are not accepted by a majority of the members.',
       look: '`EtcdNoLeader`, `EtcdLeaderChanges` and `EtcdSlowPeers`.',
-      act: 'Fix the causes that these alerts name.',
+      act: 'Fix the causes that these alerts report.',
     },
     {
       name: 'EtcdSlowPeers',
-      // Members measure this only twice in 30 s: over one minute it would be the slowest single measurement.
-      // A frozen member answers its peers as late as Prometheus. EtcdMemberDown is about it.
+      // Members measure this only twice in 30 s, so a one-minute window would yield the slowest single sample.
+      // A hung member responds as slowly to its peers as to Prometheus. EtcdMemberDown covers that case.
       expr: `${p99('etcd_network_peer_round_trip_time_seconds', JOB, 'job, instance, To')} > ${TROUBLE.peerSeconds} unless on (job) (min by (job) (min_over_time(up{${JOB}}[10m])) == 0)`,
       after: '10m',
       severity: 'warning',
       summary: 'The round trip from {{ $labels.instance }} to member {{ $labels.To }} takes {{ $value | humanizeDuration }}',
       means: 'The network between two members is slow, or one of them is overloaded.',
       look: 'Whether all alerts name the same member.',
-      act: 'Fix the network or the load of this member.',
+      act: 'Fix the network, or reduce the load on that member.',
     },
     {
       name: 'EtcdRequestsFail',
       expr: `sum by (job, grpc_service, grpc_method) (rate(grpc_server_handled_total{${JOB},grpc_code=~"${FAILURES}"}[5m])) / sum by (job, grpc_service, grpc_method) (rate(grpc_server_handled_total{${JOB}}[5m])) > 0.05`,
       after: '5m',
       severity: 'critical',
-      summary: '{{ $value | humanizePercentage }} of the {{ $labels.grpc_method }} calls of {{ $labels.job }} fail',
+      summary: '{{ $value | humanizePercentage }} of {{ $labels.grpc_method }} requests to {{ $labels.job }} fail',
       means: 'etcd could not serve these requests.',
-      look: 'The other alerts, and the log of etcd.',
-      act: 'Fix the cause that they name.',
+      look: 'The other alerts, and the etcd log.',
+      act: 'Fix the cause that they report.',
     },
     {
       name: 'EtcdSlowRequests',
-      // Defragmentation and hashing take long by design.
+      // Defragmentation and hashing are slow by design.
       expr: `${p99('grpc_server_handling_seconds', `${JOB},grpc_type="unary",grpc_method!~"Defragment|HashKV|Hash"`, 'job, instance, grpc_method')} > 0.5`,
       after: '10m',
       severity: 'warning',
       extensive: true,
       summary: '{{ $labels.grpc_method }} takes {{ $value | humanizeDuration }} on {{ $labels.instance }}',
-      means: 'Clients wait for these answers.',
-      look: '`EtcdSlowFsync`, `EtcdSlowCommit`, and clients that read many keys at once.',
-      act: 'Use a faster disk, or let clients read fewer keys at once (`--limit`).',
+      means: 'Clients have to wait for these responses.',
+      look: '`EtcdSlowFsync`, `EtcdSlowCommit`, and clients that read many keys in one request.',
+      act: 'Use a faster disk, or make clients read fewer keys per request (`--limit`).',
     },
     {
       name: 'EtcdQuotaNear',
@@ -125,7 +125,7 @@ export const ETCD_ALERTS: AlertGroup = {
       after: '10m',
       severity: 'critical',
       summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota',
-      look: '`etcd-warden status` shows the next maintenance step and what it waits for.',
+      look: '`etcd-warden status` shows the next maintenance step and what it is waiting for.',
     },
     {
       name: 'EtcdBadRelease',
@@ -134,7 +134,7 @@ export const ETCD_ALERTS: AlertGroup = {
       after: '1h',
       severity: 'warning',
       summary: '{{ $labels.job }} runs etcd {{ $labels.server_version }}, which may lose data',
-      look: 'The rule `version-hazard` in [maintenance.md](maintenance.md) names the bugs.',
+      look: 'The `version-hazard` rule in [maintenance.md](maintenance.md) lists the bugs.',
     },
   ],
 };

@@ -1,4 +1,4 @@
-/** Alerts on the maintenance and the state of etcd. */
+/** Defines the alerts on maintenance and on the state of etcd. */
 import { EXPECTED_REFUSALS } from '../../src/telemetry/limits.ts';
 import { working } from './alerts-backups.ts';
 import type { AlertGroup } from './types.ts';
@@ -14,15 +14,15 @@ export const MAINTENANCE_ALERTS: AlertGroup = {
       after: '5m',
       severity: 'critical',
       summary: '{{ $labels.cluster }} is out of space and accepts no writes',
-      look: 'The first lines of `etcd-warden status` name the cause and what the daemon waits for.',
+      look: 'The first lines of `etcd-warden status` show the cause and what the daemon is waiting for.',
     },
     {
       name: 'EtcdCorrupt',
       finding: 'corrupt-alarm',
       expr: `${working('etcd_warden_etcd_alarms{alarm="corrupt"}')} > 0`,
       severity: 'critical',
-      summary: 'etcd found different data on the members of {{ $labels.cluster }}',
-      look: 'The hashes in `etcd-warden member replace NAME --dry-run` show which member is wrong. Run `etcdctl alarm disarm` only when all hashes agree.',
+      summary: 'etcd detected inconsistent data between the members of {{ $labels.cluster }}',
+      look: 'The hashes in `etcd-warden member replace NAME --dry-run` show which member is corrupt. Run `etcdctl alarm disarm` only when all hashes match.',
     },
     {
       name: 'EtcdMembersDisagree',
@@ -38,13 +38,13 @@ export const MAINTENANCE_ALERTS: AlertGroup = {
       expr: `min by (cluster) (etcd_warden_etcd_quota_reached_timestamp_seconds) - time() < ${3 * 86_400}`,
       after: '1h',
       severity: 'warning',
-      summary: '{{ $labels.cluster }} reaches its quota in {{ $value | humanizeDuration }}',
-      look: '`etcd-warden changes --summary` shows who writes most, and `etcd-warden keys latest --summary` the largest prefixes.',
+      summary: '{{ $labels.cluster }} will reach its quota in {{ $value | humanizeDuration }}',
+      look: '`etcd-warden changes --summary` shows the top writers, and `etcd-warden keys latest --summary` shows the largest prefixes.',
     },
     {
       name: 'EtcdFullOfLiveData',
       finding: 'full-of-data',
-      // The doctor knows how much of the data is history, which a compaction removes.
+      // The doctor determines how much of the data is history that compaction would remove.
       expr: `${working('etcd_warden_etcd_quota_share')} and on (cluster) max by (cluster) (etcd_warden_finding{code="full-of-data"}) == 1`,
       after: '1h',
       severity: 'warning',
@@ -58,7 +58,7 @@ export const MAINTENANCE_ALERTS: AlertGroup = {
       after: '1d',
       severity: 'warning',
       summary: 'The rule {{ $labels.rule }} has blocked maintenance of {{ $labels.cluster }} for a day',
-      look: '`etcd-warden status` names the member and the reason. [maintenance.md](maintenance.md) explains each rule.',
+      look: '`etcd-warden status` shows the member and the reason. [maintenance.md](maintenance.md) explains each rule.',
     },
   ],
 };

@@ -12,7 +12,7 @@ const GROUPS: readonly AlertGroup[] = [BACKUP_ALERTS, MAINTENANCE_ALERTS, ETCD_A
 
 export const ALERT_GROUPS: readonly AlertGroup[] = [...GROUPS, doctorAlerts(GROUPS.flatMap(({ alerts }) => alerts))];
 
-const RULES_HEAD = `# Alerts on backups, maintenance and etcd itself, for Prometheus 2.42 or newer.
+const RULES_HEAD = `# Alerting rules for backups, maintenance and etcd, for Prometheus 2.42 or newer.
 # docs/alerts.md explains each alert. Generated from tools/monitoring.
 # Do not copy rules on etcd_http_* from older guides: etcd 3.5 to 3.7 do not export these metrics.
 `;
@@ -42,9 +42,9 @@ All alerts are in [deploy/prometheus/etcd-warden.rules.yaml](../deploy/prometheu
       - job_name: etcd
         static_configs: [{ targets: ['10.0.0.1:2381', '10.0.0.2:2381', '10.0.0.3:2381'] }]
 
-Put \`etcd\` into the job name of etcd, and \`warden\` into that of etcd-warden: the rules find etcd by these names. They work with one daemon or several. There is also a [Grafana dashboard](../deploy/grafana/etcd-warden.json).
+The rules select etcd by job name: the etcd job name must contain \`etcd\`, and the etcd-warden job name must contain \`warden\`. They work with one daemon or several. There is also a [Grafana dashboard](../deploy/grafana/etcd-warden.json).
 
-React to a *critical* alert at once, and to a *warning* on the same day. To read the daemon's log: \`journalctl -u etcd-warden\`, or in Kubernetes \`kubectl logs POD -c etcd-warden\`.
+Respond to a *critical* alert immediately, and to a *warning* on the same day. To read the daemon log: \`journalctl -u etcd-warden\`, or in Kubernetes \`kubectl logs POD -c etcd-warden\`.
 `;
 
 export function alertsMarkdown(): string {
@@ -55,7 +55,7 @@ export function alertsMarkdown(): string {
   return `${PAGE_HEAD}\n${sections.join('\n')}`;
 }
 
-/** Other alerts only repeat a finding. */
+/** Returns whether the alert has its own runbook entry. Other alerts only repeat a finding. */
 function isExplained({ look }: Alert): boolean {
   return look !== undefined;
 }
@@ -70,10 +70,10 @@ function table(alerts: readonly Alert[]): string {
       ? `| \`${alert.name}\` | ${alert.severity} | ${FINDINGS[alert.finding].title} | [${alert.finding}](findings.md#${alert.finding}) |\n`
       : [],
   );
-  return `### Other findings\n\nThese fire while the daemon sees the finding, whose entry says what to do.\n\n| alert | severity | reason | finding |\n|---|---|---|---|\n${rows.join('')}`;
+  return `### Other findings\n\nThese alerts fire while the daemon reports the finding. Each finding's entry describes what to do.\n\n| alert | severity | reason | finding |\n|---|---|---|---|\n${rows.join('')}`;
 }
 
-/** An alert on a finding has its words. */
+/** An alert on a finding uses that finding's text. */
 function wordsOf(alert: Alert): { readonly means: string; readonly act: string } {
   if (!('finding' in alert)) return alert;
   const { title, why, act } = FINDINGS[alert.finding];
@@ -82,12 +82,12 @@ function wordsOf(alert: Alert): { readonly means: string; readonly act: string }
 
 function meaning(alert: Alert): string {
   const { means } = wordsOf(alert);
-  return alert.extensive === true ? `${means} This alert needs etcd with \`--metrics=extensive\`.` : means;
+  return alert.extensive === true ? `${means} This alert requires etcd to run with \`--metrics=extensive\`.` : means;
 }
 
 function page(alert: Alert): string {
   const { name, after, severity, look } = alert;
-  const when = after === undefined ? 'at once' : `after ${after}`;
+  const when = after === undefined ? 'immediately' : `after ${after}`;
   const finding = 'finding' in alert ? ` Finding: [${alert.finding}](findings.md#${alert.finding}).` : '';
-  return `### ${name}\n\n*${severity}, ${when}.* ${linked(meaning(alert))}${finding}\n\n* **Look at:** ${look ?? ''}\n* **Do:** ${linked(wordsOf(alert).act)}\n`;
+  return `### ${name}\n\n*${severity}, ${when}.* ${linked(meaning(alert))}${finding}\n\n* **Check:** ${look ?? ''}\n* **Action:** ${linked(wordsOf(alert).act)}\n`;
 }

@@ -1,20 +1,20 @@
-/** Writes deploy/grafana/etcd-warden.json: the state of backups and of etcd on one page. */
+/** Writes deploy/grafana/etcd-warden.json, which shows the state of backups and of etcd on one page. */
 
 export interface Panel {
   readonly title: string;
   readonly type: 'stat' | 'timeseries';
-  /** A unit of Grafana. */
+  /** The Grafana unit ID. */
   readonly unit: string;
-  /** The panel is red from this value on. */
+  /** The panel turns red at this value. */
   readonly red?: number;
-  /** Expressions of Prometheus by legend. */
+  /** PromQL expressions, keyed by legend. */
   readonly queries: Readonly<Record<string, string>>;
 }
 
 const CLUSTER = 'cluster=~"$cluster"';
 const JOB = 'job=~"$job"';
 
-/** In 24ths of the page, and in units of Grafana. */
+/** Widths are in 24ths of the page, and heights are in Grafana grid units. */
 const SIZES = { stat: { w: 6, h: 5 }, timeseries: { w: 12, h: 8 } };
 
 function stat(title: string, unit: string, red: number, query: string): Panel {
@@ -37,7 +37,7 @@ export const PANELS: readonly Panel[] = [
     `time() - max by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{${CLUSTER},store=""})`,
   ),
   stat('Failed backups since the last success', 'none', 1, `max by (cluster) (etcd_warden_backup_consecutive_failures{${CLUSTER}})`),
-  stat('Used share of the quota', 'percentunit', 0.8, `max by (cluster) (etcd_warden_etcd_quota_share{${CLUSTER}})`),
+  stat('Quota usage', 'percentunit', 0.8, `max by (cluster) (etcd_warden_etcd_quota_share{${CLUSTER}})`),
   stat('Unreachable members', 'none', 1, `max by (cluster) (etcd_warden_etcd_members{${CLUSTER},state="unreachable"})`),
   graph('Backups per hour by outcome', 'none', {
     '{{cluster}} {{outcome}}': `sum by (cluster, outcome) (increase(etcd_warden_backups_total{${CLUSTER}}[1h]))`,

@@ -4,9 +4,9 @@ import type { FindingText } from '../../src/telemetry/findings/types.ts';
 
 const HEAD = `# Findings
 
-What \`etcd-warden doctor\`, \`status\`, the status page, [\`/readyz\`](api.md), [messages](messages.md) and [alerts](alerts.md) can report. They use the same codes.
+This page lists the findings that \`etcd-warden doctor\`, \`status\`, the status page, [\`/readyz\`](api.md), [notifications](messages.md) and [alerts](alerts.md) can report. They all use the same codes.
 
-*bad*: something fails, or will soon. *warn*: look at it today. While a finding marked *not ready* lasts, \`/readyz\` answers 503.
+*bad*: something is failing, or will fail soon. *warn*: investigate today. While a finding marked *not ready* is active, \`/readyz\` returns 503.
 `;
 
 export function findingsMarkdown(): string {
@@ -19,15 +19,15 @@ export function findingsMarkdown(): string {
 
 function section(code: string, { verdict, unready, title, why, act }: FindingText): string {
   const mark = unready === true ? `${verdict}, not ready` : verdict;
-  return `### ${code}\n\n*${mark}.* ${sentence(title)} ${linked(why)}\n\n* **Do:** ${linked(act)}\n`;
+  return `### ${code}\n\n*${mark}.* ${sentence(title)} ${linked(why)}\n\n* **Action:** ${linked(act)}\n`;
 }
 
-/** The words name other pages as people find them from the top of the project. */
+/** Turns page paths, which finding texts give relative to the project root, into links. */
 export function linked(text: string): string {
   return text.replaceAll(/\bdocs\/([\w-]+\.md(?:#[\w-]+)?)/g, (_, page: string) => `[${page}](${page})`);
 }
 
-/** A headline as a sentence. */
+/** Formats a title as a sentence. */
 export function sentence(title: string): string {
   return `${title.replace(/^(?!etcd)./, (letter) => letter.toUpperCase())}.`;
 }

@@ -3,7 +3,7 @@ import { METRICS, type MetricDefinition } from '../../src/telemetry/metric-table
 
 const HEAD = `# Metrics
 
-\`GET /metrics\` on \`http.listen\` (127.0.0.1:9378) answers in Prometheus text format. Names and labels are stable within a major version. [Alerts](alerts.md) on these metrics are ready to use.
+\`GET /metrics\` on \`http.listen\` (127.0.0.1:9378) returns metrics in the Prometheus text format. Names and labels are stable within a major version. Ready-made [alerts](alerts.md) use these metrics.
 
 <!-- Generated from src/telemetry/metric-table.ts by \`UPDATE_DOCS=1 npm run test:unit\`. -->
 

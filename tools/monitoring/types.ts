@@ -4,22 +4,22 @@ import type { FindingCode } from '../../src/telemetry/findings/findings.ts';
 export type Alert = AlertRule & (OfFinding | OwnWords);
 
 interface AlertRule {
-  /** Never rename an alert: people route and silence alerts by name. */
+  /** Never rename an alert, because operators route and silence alerts by name. */
   readonly name: string;
   readonly expr: string;
   /** How long `expr` must be true. Default: 0m. */
   readonly after?: string;
   readonly severity: 'critical' | 'warning';
-  /** May contain Prometheus templates. */
+  /** The summary may contain Prometheus templates. */
   readonly summary: string;
-  /** The rule needs etcd with `--metrics=extensive`. */
+  /** The rule requires etcd to run with `--metrics=extensive`. */
   readonly extensive?: true;
 }
 
-/** The alert stands for a finding, and takes its words. */
+/** The alert represents a finding and uses that finding's text. */
 interface OfFinding {
   readonly finding: FindingCode;
-  /** Undefined: docs/findings.md says all. */
+  /** What to check. If undefined, the entry in docs/findings.md is the complete runbook. */
   readonly look?: string;
 }
 

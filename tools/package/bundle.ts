@@ -1,4 +1,4 @@
-/** Puts the program and all packages that it uses into a few files: for a single executable, or for the npm package. */
+/** Bundles etcd-warden and its dependencies into a few files, for the single executable or the npm package. */
 import { readFileSync } from 'node:fs';
 import { basename, join, relative } from 'node:path';
 import { build, transform, type BuildOptions, type Plugin } from 'esbuild';
@@ -6,40 +6,40 @@ import { build, transform, type BuildOptions, type Plugin } from 'esbuild';
 export const ROOT = join(import.meta.dirname, '../..');
 
 export interface Bundle {
-  /** CommonJS by name: the entries, and parts that each loads when it needs them. */
+  /** CommonJS modules by name: the entry points, and the chunks that they load lazily. */
   readonly modules: ReadonlyMap<string, string>;
-  /** The source map of each, by the name of its file, such as `main.js.map` (src/stack.ts). */
+  /** The source map of each module, keyed by file name, such as `main.js.map` (src/stack.ts). */
   readonly maps: ReadonlyMap<string, string>;
-  /** The folders of the packages inside, as absolute paths. */
+  /** The absolute paths of the bundled packages. */
   readonly packages: readonly string[];
 }
 
 const OPTIONS = { platform: 'node', target: 'node22.18', legalComments: 'none', logLevel: 'silent' } as const satisfies BuildOptions;
 
-/** Names stay: some classes tell what they are by their name. */
+/** Identifiers are not minified, because some classes are identified by their name. */
 const SMALL = { minifyWhitespace: true, minifySyntax: true, sourcesContent: false } as const satisfies BuildOptions;
 
-/** For `import()` of a CommonJS package: esbuild makes a module with a default export only, where Node adds the names. */
+/** Supports `import()` of a CommonJS package. esbuild generates only a default export, whereas Node also adds the named exports. */
 const NAMED_EXPORTS = 'module.exports={__esModule:true,...module.exports.default,default:module.exports.default};';
 
-/** What a module that is a file has in place of `import.meta.url`, which CommonJS lacks. */
+/** Replaces `import.meta.url`, which CommonJS lacks, in modules that are written as files. */
 const URL_OF_FILE = 'MODULE_URL';
 const URL_DEFINED = `const ${URL_OF_FILE}=require('node:url').pathToFileURL(__filename).href;`;
 
-/** For a single executable. */
+/** Builds the bundle for the single executable. */
 export function bundle(): Promise<Bundle> {
-  // Lines with `import.meta` run only without a single executable.
+  // Code that uses `import.meta` never runs in the single executable.
   return bundleFrom(['src/cli/executable.ts', 'src/archive/hash-worker.ts'], { logOverride: { 'empty-import-meta': 'silent' } });
 }
 
-/** To be written into one folder, where the program finds its jobs and threads beside itself. */
+/** Builds the bundle for one directory, in which the entry points of jobs and worker threads are next to the main module. */
 export function bundleAsFiles(): Promise<Bundle> {
   return bundleFrom(['src/cli/main.ts', 'src/daemon/child-main.ts', 'src/archive/hash-worker.ts'], {
     define: { 'import.meta.url': URL_OF_FILE },
   });
 }
 
-/** One file for everything would keep 10 MiB of source text in the memory of the idle daemon. */
+/** Splits the code into chunks, because a single file would keep 10 MiB of source text in the idle daemon's memory. */
 async function bundleFrom(entryPoints: string[], more: Pick<BuildOptions, 'define' | 'logOverride'>): Promise<Bundle> {
   const options = { ...OPTIONS, ...SMALL, ...more };
   const { outputFiles, metafile, warnings } = await build({
@@ -47,12 +47,12 @@ async function bundleFrom(entryPoints: string[], more: Pick<BuildOptions, 'defin
     absWorkingDir: ROOT,
     entryPoints,
     bundle: true,
-    // The maps would otherwise tell where a linked node_modules lies, and differ from one build to the next.
+    // Otherwise the source maps would contain the target of a symlinked node_modules, and builds would not be reproducible.
     preserveSymlinks: true,
-    // esbuild splits only modules of this format.
+    // esbuild supports code splitting only for this format.
     format: 'esm',
     splitting: true,
-    // The modules of a package that a bundler can shorten.
+    // Prefer the ES modules of a package, which can be tree-shaken.
     mainFields: ['module', 'main'],
     plugins: [requireInside],
     entryNames: '[name]',
@@ -60,7 +60,7 @@ async function bundleFrom(entryPoints: string[], more: Pick<BuildOptions, 'defin
     outdir: 'out',
     metafile: true,
     write: false,
-    // The second step reads it and makes one for both.
+    // The second pass reads this source map and produces a combined one.
     sourcemap: 'inline',
   });
   const modules = new Map<string, string>();
@@ -90,7 +90,7 @@ async function bundleFrom(entryPoints: string[], more: Pick<BuildOptions, 'defin
   return { modules, maps, packages: [...packages].toSorted().map((folder) => join(ROOT, folder)) };
 }
 
-/** A source that loads a package late with `createRequire` would look for files. esbuild's own `require` is as late. */
+/** A lazy load through `createRequire` would search the file system. esbuild's own `require` uses the bundle, and is just as lazy. */
 const requireInside: Plugin = {
   name: 'require',
   setup(builder) {
@@ -104,6 +104,6 @@ const requireInside: Plugin = {
 
 function replaceOnce(text: string, before: string, after: string, path: string): string {
   const parts = text.split(before);
-  if (parts.length !== 2) throw new Error(`${path} has changed: it should contain this once: ${before}`);
+  if (parts.length !== 2) throw new Error(`${path} has changed: expected exactly one occurrence of: ${before}`);
   return parts.join(after);
 }

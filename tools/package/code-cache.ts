@@ -1,13 +1,13 @@
 /**
- * Has V8 compile the program in advance, which spares a quarter of the time until a command has its first answer. V8 keeps a function only after
- * it was called, so some commands run here: without a cluster, and with an empty store.
+ * Builds a V8 code cache, which cuts a command's time to first output by a quarter. V8 caches only functions that have
+ * been called, so this module runs a few commands, without a cluster and with an empty store.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { MEMORY_FLAGS } from '../../src/memory-flags.ts';
 
-/** Those that people and scripts wait for. Port 1 of this machine answers nothing. */
+/** These are the commands that users and scripts wait for. Nothing listens on port 1 of this host. */
 const CLUSTER = ['--endpoints', 'http://127.0.0.1:1'];
 const COMMANDS = [
   ['status', ...CLUSTER],
@@ -17,13 +17,13 @@ const COMMANDS = [
   ['restore', 'latest', '--from', 'store', '--data-dir', 'member'],
 ];
 
-/** As in record.cjs. */
+/** This exit code must match record.cjs. */
 const REFUSED = 113;
 
 /**
- * @param node that of the executable
- * @param folder with the assets of the executable; gets one file for each module in `compiled`
- * @returns the names of these files
+ * @param node the Node binary of the executable
+ * @param folder contains the executable's assets, and receives one file per module in `compiled`
+ * @returns the names of those files
  */
 export function compileAhead(node: string, folder: string): string[] {
   const home = join(folder, 'home');
@@ -32,15 +32,15 @@ export function compileAhead(node: string, folder: string): string[] {
     const args = [...MEMORY_FLAGS, '--require', join(import.meta.dirname, 'record.cjs'), join(import.meta.dirname, 'load.cjs'), ...words];
     const { signal, error, status } = spawnSync(node, args, {
       cwd: home,
-      // Otherwise root's commands would keep their state in /var/lib.
+      // Otherwise, commands run as root would write their state to /var/lib.
       env: { HOME: home, STATE_DIRECTORY: join(home, 'state'), RECORD: folder },
       timeout: 60_000,
       stdio: 'ignore',
     });
-    if (status === REFUSED) throw new Error(`V8 refuses the code that it compiled in advance for \`${words.join(' ')}\``);
-    if (error !== undefined || signal !== null) throw new Error(`\`${words.join(' ')}\` did not end by itself`, { cause: error });
+    if (status === REFUSED) throw new Error(`V8 rejected its own code cache for \`${words.join(' ')}\``);
+    if (error !== undefined || signal !== null) throw new Error(`\`${words.join(' ')}\` did not exit normally`, { cause: error });
   }
   const compiled = readdirSync(join(folder, 'compiled'));
-  if (compiled.length === 0) throw new Error('V8 compiled nothing in advance');
+  if (compiled.length === 0) throw new Error('V8 produced no code cache');
   return compiled;
 }

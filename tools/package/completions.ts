@@ -1,4 +1,4 @@
-/** Writes what the shells need to complete commands, their first arguments and flags. Elsewhere they complete file names. */
+/** Generates shell completions for commands, their first arguments and their flags. In other positions, the shells complete file names. */
 import type { DescribedVerb, Flag } from './verbs.ts';
 
 export function bashCompletion(verbs: readonly DescribedVerb[]): string {

@@ -1,4 +1,4 @@
-/** Makes the package for Debian and Ubuntu. */
+/** Builds the package for Debian and Ubuntu. */
 import { execFile } from 'node:child_process';
 import { chmodSync, copyFileSync, cpSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -18,14 +18,14 @@ export interface DebOptions {
   readonly output: string;
 }
 
-/** `postinst` copies it to /etc. As a conffile of dpkg, a changed example would stop an upgrade without a terminal. */
+/** `postinst` copies this file to /etc. As a dpkg conffile, a changed example would block a non-interactive upgrade. */
 const EXAMPLE = '/usr/share/etcd-warden/config.yaml';
-/** The times of all files, as in npm's packages, so that two builds are equal. */
+/** All files get this timestamp, as in npm packages, so that builds are reproducible. */
 const EPOCH = '499162500';
 
 /** @returns the path of the package */
 export async function makeDeb({ architecture, executable, licences, work, output }: DebOptions): Promise<string> {
-  // Not beside files that other steps leave in the folder of an architecture.
+  // Use a separate directory, because other steps leave files in the architecture's directory.
   const root = join(work, 'deb', architecture);
   const place = (path: string): string => {
     mkdirSync(dirname(join(root, path)), { recursive: true });
@@ -50,14 +50,17 @@ export async function makeDeb({ architecture, executable, licences, work, output
   }
   chmodSync(join(root, 'DEBIAN'), 0o755);
   const file = join(output, `etcd-warden_${version}_${architecture}.deb`);
-  // Debian 12 and newer read zstd, which takes a tenth of the time of xz.
+  // Debian 12 and newer support zstd, which is ten times as fast as xz.
   await promisify(execFile)('dpkg-deb', ['--build', '--root-owner-group', '-Zzstd', '-z3', root, file], {
     env: { ...process.env, SOURCE_DATE_EPOCH: EPOCH },
   });
   return file;
 }
 
-/** Sets modes that do not depend on the umask or the checkout. @returns the size in KiB */
+/**
+ * Sets file modes that do not depend on the umask or the checkout.
+ * @returns the size in KiB
+ */
 function modes(folder: string): number {
   chmodSync(folder, 0o755);
   return readdirSync(folder, { recursive: true, encoding: 'utf8' }).reduce((sum, path) => {
@@ -68,7 +71,7 @@ function modes(folder: string): number {
   }, 0);
 }
 
-/** The versions of the libraries are those that Node's own program names. */
+/** The library versions are those that the Node binary requires. */
 function control(architecture: string, kilobytes: number): string {
   return `Package: etcd-warden
 Version: ${version}
@@ -80,7 +83,7 @@ Suggests: etcd-server
 Section: admin
 Priority: optional
 Description: backs up, restores and maintains etcd clusters
- A daemon and a command line. They take verified backups to folders and object
- stores, restore clusters from them, and keep members inside their quota.
+ A daemon and a CLI. They take verified backups to local directories and object
+ stores, restore clusters from them, and keep members within their quota.
 `;
 }

@@ -1,4 +1,4 @@
-/** Makes the single executable: Node with the bundled program inside. */
+/** Builds the single executable: a Node binary with the bundle injected. */
 import { execFile } from 'node:child_process';
 import { chmodSync, copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -12,17 +12,17 @@ import { compileAhead } from './code-cache.ts';
 const execute = promisify(execFile);
 const POSTJECT = createRequire(import.meta.url).resolve('postject/dist/cli.js');
 
-/** From Node's documentation of single executable applications. */
+/** These names come from the Node documentation on single executable applications. */
 const RESOURCE = 'NODE_SEA_BLOB';
 const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2';
 
 export interface ExecutableOptions {
   readonly bundle: Pick<Bundle, 'modules' | 'maps'>;
-  /** The program that gets it. */
+  /** The Node binary to inject the bundle into. */
   readonly node: string;
-  /** It runs on this machine, so that the program can be compiled in advance. */
+  /** True if the binary runs on this host, so that a code cache can be built. */
   readonly runs: boolean;
-  /** For files on the way. */
+  /** The directory for intermediate files. */
   readonly work: string;
   readonly file: string;
 }
@@ -33,19 +33,19 @@ export async function makeExecutable({ bundle: { modules, maps }, node, runs, wo
     writeFileSync(join(work, name), content);
     return join(work, name);
   };
-  // Compressed, because Node keeps the pages of the blob in memory.
+  // The assets are compressed, because Node keeps the pages of the blob in memory.
   const assets = Object.fromEntries([...modules, ...maps].map(([name, text]) => [name, write(name, zstdCompressSync(text))]));
   copyFileSync(join(ROOT, 'package.json'), join(work, 'package.json'));
   const compiled = runs ? compileAhead(node, work).map((name) => [`compiled/${name}`, join(work, 'compiled', name)]) : [];
   const blob = join(work, 'executable.blob');
-  // Node writes this path into the blob, and two builds in different folders should be equal.
+  // Node writes this path into the blob. It is relative, so that builds in different directories are identical.
   const main = 'load.cjs';
   copyFileSync(join(import.meta.dirname, main), join(work, main));
   const config = {
     main,
     output: blob,
     disableExperimentalSEAWarning: true,
-    // For all commands: an executable cannot choose them without a second start.
+    // The flags apply to all commands, because choosing them per command would require a re-execution.
     execArgv: MEMORY_FLAGS,
     assets: { ...assets, 'package.json': join(work, 'package.json'), ...Object.fromEntries(compiled) },
   };

@@ -1,4 +1,7 @@
-/** The program as files, for the npm package. Tests start the same some thousand times, and it must not change while they run. */
+/**
+ * Writes the bundle as files, for the npm package. Tests start the same bundle thousands of times, and it must not
+ * change while they run.
+ */
 import { createHash } from 'node:crypto';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,10 +11,13 @@ import { licences } from './licences.ts';
 
 const FOLDER = join(ROOT, '.tmp/program');
 const MADE_FROM = ['src', 'bin', 'package.json', 'package-lock.json', 'tools/package/bundle.ts', 'tools/package/files.ts'];
-/** Longer than any run of tests, which must not lose its program to another run. */
+/** This is longer than any test run, so that one run cannot delete the bundle of another. */
 const KEPT_MS = 24 * 3_600_000;
 
-/** Makes the program unless there is one of exactly this source. @returns the path of its `bin/etcd-warden` */
+/**
+ * Builds the bundle, unless one exists for exactly this source.
+ * @returns the path of its `bin/etcd-warden`
+ */
 export async function programAsFiles(): Promise<string> {
   const folder = join(FOLDER, sourceHash());
   if (!existsSync(folder)) await publish(folder);
@@ -21,7 +27,7 @@ export async function programAsFiles(): Promise<string> {
   return join(folder, 'bin/etcd-warden');
 }
 
-/** Several runs may do this at once: each fills a folder of its own, and the first one gives its name. */
+/** Several runs may do this concurrently. Each writes its own directory, and the first rename wins. */
 async function publish(folder: string): Promise<void> {
   const partial = `${folder}.${process.pid}`;
   writeProgram(await bundleAsFiles(), partial);
@@ -35,7 +41,10 @@ async function publish(folder: string): Promise<void> {
   }
 }
 
-/** Writes the program of a release, with the licences of the packages inside. @returns the folders of these packages */
+/**
+ * Writes the release bundle and the licenses of the bundled packages.
+ * @returns the directories of those packages
+ */
 export async function writeRelease(folder: string): Promise<readonly string[]> {
   const bundle = await bundleAsFiles();
   writeProgram(bundle, folder);
@@ -43,13 +52,13 @@ export async function writeRelease(folder: string): Promise<readonly string[]> {
   return bundle.packages;
 }
 
-/** Writes `dist` into a folder, where bin/etcd-warden finds it. */
+/** Writes `dist` into a directory, where bin/etcd-warden finds it. */
 function writeProgram({ modules, maps }: Bundle, folder: string): void {
   const files = join(folder, 'dist/cli');
   mkdirSync(files, { recursive: true });
   for (const [name, text] of [...modules, ...maps]) writeFileSync(join(files, name), text);
   writeFileSync(join(files, 'package.json'), '{ "type": "commonjs" }\n');
-  // src/version.ts reads the one above its folder.
+  // src/version.ts reads the package.json in its parent directory.
   writeFileSync(join(folder, 'dist/package.json'), `${JSON.stringify({ name: 'etcd-warden', version })}\n`);
 }
 

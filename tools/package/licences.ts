@@ -1,4 +1,4 @@
-/** Collects the licences of all software in a package. */
+/** Collects the licenses of all software in a package. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from './bundle.ts';
@@ -13,13 +13,13 @@ export interface Manifest {
 
 const RULE = '='.repeat(78);
 
-/** @param folders of packages of npm; that of Node has a LICENSE too */
+/** @param folders the npm package directories; the Node package also has a LICENSE file */
 export function licences(folders: readonly string[]): string {
   const texts = new Map([ROOT, ...folders].map((folder) => licenceOf(folder)));
   return [...texts].map(([title, text]) => `${RULE}\n${title}\n${RULE}\n\n${text.trim()}\n`).join('\n');
 }
 
-/** Packages that lie in several folders share a title, so that they appear once. */
+/** Copies of a package in several directories have the same title, so they are listed once. */
 function licenceOf(folder: string): readonly [title: string, text: string] {
   const { name, version, license, author, homepage } = manifestOf(folder);
   const files = readdirSync(folder).filter((file) => /^(?:licen[cs]e|copying|notice)/i.test(file));
@@ -32,9 +32,9 @@ function licenceOf(folder: string): readonly [title: string, text: string] {
   ];
 }
 
-/** @throws Error if the package does not name its licence */
+/** @throws Error if the package does not declare a license */
 export function manifestOf(folder: string): Manifest {
   const manifest = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Manifest;
-  if (manifest.license === undefined) throw new Error(`${manifest.name} ${manifest.version} does not name its licence`);
+  if (manifest.license === undefined) throw new Error(`${manifest.name} ${manifest.version} does not declare a license`);
   return manifest;
 }

@@ -1,12 +1,12 @@
 'use strict';
-// The first file in the single executable. It loads the others from inside of it.
+// This is the entry point of the single executable. It loads the other modules from the embedded assets.
 const { getAsset, getAssetKeys, getRawAsset } = require('node:sea');
 const { Script } = require('node:vm');
 const { zstdDecompressSync } = require('node:zlib');
 
 const BEFORE = '(function(module,exports,require){';
 
-// Not for the daemon: it has other flags (src/cli/executable.ts), and would only keep the pages in memory.
+// The daemon skips the code cache. It has different flags (src/cli/executable.ts), so the pages would only waste memory.
 const assets = new Set(process.argv[2] === 'run' ? [] : getAssetKeys());
 const loaded = new Map();
 
@@ -15,10 +15,10 @@ function load(name) {
   let module = loaded.get(name);
   if (module === undefined) {
     module = { exports: {} };
-    // Before it runs, because modules may load each other.
+    // Register the module before it runs, because imports may be circular.
     loaded.set(name, module);
     const code = zstdDecompressSync(getAsset(name.slice(2))).toString();
-    // V8 refuses compiled code of another release, processor or set of flags, and then compiles the text (code-cache.ts).
+    // V8 rejects a code cache from a different release, CPU or set of flags, and then compiles the source (code-cache.ts).
     const compiled = `compiled/${name.slice(2)}`;
     const cachedData = assets.has(compiled) ? Buffer.from(getRawAsset(compiled)) : undefined;
     const script = new Script(`${BEFORE}${code}\n})`, { filename: name, columnOffset: -BEFORE.length, cachedData });

@@ -1,6 +1,6 @@
 /**
- * `npm run package`: makes what a release consists of, in the folder packages. `-- npm`, `x64` and `arm64` make only some, and `--sign KEY` signs
- * the checksums with a key of ssh.
+ * `npm run package` builds the release artifacts in the `packages` directory. The arguments `npm`, `x64` and `arm64`
+ * (after `--`) select artifacts, and `--sign KEY` signs the checksums with an SSH key.
  */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -18,17 +18,17 @@ import { packForNpm } from './npm-package.ts';
 import { sbom } from './sbom.ts';
 
 const OUTPUT = join(ROOT, 'packages');
-/** What dpkg calls a processor. */
+/** Maps each CPU architecture to its dpkg name. */
 const ARCHITECTURES = { x64: 'amd64', arm64: 'arm64' } as const satisfies Readonly<Record<Processor, string>>;
 const PARTS = ['npm', 'x64', 'arm64'] as const;
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  // `untried`: for tests, which try the programs themselves.
+  // `--untried` skips the smoke test. It is for tests that run the executables themselves.
   options: { sign: { type: 'string' }, untried: { type: 'boolean', default: false } },
 });
 const unknown = positionals.filter((word) => !PARTS.some((part) => part === word));
-if (unknown.length > 0) throw new Error(`no such package: ${unknown.join(', ')}; there are ${PARTS.join(', ')}`);
+if (unknown.length > 0) throw new Error(`unknown package: ${unknown.join(', ')}; valid packages are ${PARTS.join(', ')}`);
 const wants = (part: (typeof PARTS)[number]): boolean => positionals.length === 0 || positionals.includes(part);
 
 rmSync(OUTPUT, { recursive: true, force: true });
@@ -77,7 +77,7 @@ function writeSums(): void {
   process.stdout.write(sums);
 }
 
-/** docs/install.md shows how users check it. A key with a password asks for it at the terminal. */
+/** docs/install.md shows how users verify the signature. ssh-keygen prompts for the passphrase if the key has one. */
 function sign(key: string): void {
   execFileSync('ssh-keygen', ['-Y', 'sign', '-n', 'file', '-f', key, join(OUTPUT, 'SHA256SUMS')], { stdio: 'inherit' });
 }

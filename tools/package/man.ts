@@ -16,7 +16,7 @@ export function manPage(verbs: readonly DescribedVerb[]): string {
     '.RI [ ARGUMENT ]',
     '.RI [ OPTIONS ]',
     '.SH OPTIONS',
-    'Every command has these options. All options of the configuration are flags too: etcd\\-warden config docs',
+    'Every command accepts these options. Every configuration option is also a flag: see etcd\\-warden config docs',
     ...everywhere.flatMap(flagLines),
     '.SH COMMANDS',
     ...verbs.flatMap((verb) => [
@@ -29,7 +29,7 @@ export function manPage(verbs: readonly DescribedVerb[]): string {
     '.SH EXIT STATUS',
     ...Object.entries(EXIT_CODES).flatMap(([code, meaning]) => ['.TP', code, roff(meaning)]),
     '.SH FILES',
-    ...tagged('/etc/etcd-warden/config.yaml', 'the configuration'),
+    ...tagged('/etc/etcd-warden/config.yaml', 'the configuration file'),
     ...tagged('/var/lib/etcd-warden', 'state, and the backups of the example configuration'),
     ...tagged('/usr/share/doc/etcd-warden', 'the manual'),
     '',
@@ -44,7 +44,7 @@ function tagged(tag: string, text: string): string[] {
   return ['.TP', roff(tag), roff(text)];
 }
 
-/** A point or quote at the start of a line would be a command of roff. */
+/** Escapes text for roff, which treats a line that starts with a period or a quote as a command. */
 function roff(text: string): string {
   return text.replaceAll('\\', '\\e').replaceAll('-', '\\-').replace(/^[.']/gm, '\\&$&');
 }

@@ -1,4 +1,4 @@
-/** Finds the program and the licence of the pinned Node for a processor. The registry is asked for that of another one. */
+/** Finds the binary and the license of the pinned Node for a CPU architecture. Other architectures are downloaded from the registry. */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
@@ -12,14 +12,14 @@ interface Lock {
   readonly packages: Readonly<Record<string, { readonly version: string; readonly integrity?: string }>>;
 }
 
-/** @returns the folder of a package with `bin/node` and `LICENSE` */
+/** @returns the directory of a package that contains `bin/node` and `LICENSE` */
 export function nodeFor(processor: Processor, work: string): string {
   const name = `node-linux-${processor}`;
   const installed = join(ROOT, 'node_modules', name);
   if (existsSync(installed)) return installed;
   const { packages } = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8')) as Lock;
   const { version, integrity = '' } = packages[`node_modules/${name}`]!;
-  // npm keeps what it has fetched in its cache.
+  // npm caches the download.
   npm(['pack', `${name}@${version}`, '--prefer-offline', '--pack-destination', work], work);
   const archive = join(work, `${name}-${version}.tgz`);
   const found = `sha512-${createHash('sha512').update(readFileSync(archive)).digest('base64')}`;

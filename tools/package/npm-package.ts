@@ -1,15 +1,15 @@
-/** Makes the package for npm: the bundled program, which needs no other package. An installation from git runs src instead. */
+/** Builds the npm package, which contains the bundle and has no dependencies. An installation from git runs src instead. */
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from './bundle.ts';
 import { writeRelease } from './files.ts';
 import { npm } from './npm.ts';
 
-/** Of package.json: the rest is for a checkout. */
+/** These package.json fields are published. The others are only needed in a checkout. */
 const KEPT = ['name', 'version', 'description', 'keywords', 'license', 'bin', 'type', 'engines'];
 const FILES = ['bin', 'config', 'docs', 'systemd', 'deploy', 'LICENSE', 'README.md', 'SECURITY.md'];
 
-/** @returns the folders of the packages inside */
+/** @returns the directories of the bundled packages */
 export async function packForNpm(folder: string, output: string): Promise<readonly string[]> {
   const packages = await writeRelease(folder);
   for (const path of FILES) cpSync(join(ROOT, path), join(folder, path), { recursive: true });

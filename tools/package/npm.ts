@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 
-/** Under `npm run`, the same npm runs again. */
+/** Runs npm. Under `npm run`, it uses the npm that started this script. */
 export function npm(args: readonly string[], cwd: string): string {
   const script = process.env['npm_execpath'];
   const [command, ...before] = script === undefined ? ['npm'] : [process.execPath, script];

@@ -1,10 +1,13 @@
-/** Lists the software inside of a package, as CycloneDX: without random ids and times, so that two builds are equal. */
+/** Generates the CycloneDX SBOM of a package. It contains no random IDs or timestamps, so that builds are reproducible. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { version } from '../../src/version.ts';
 import { manifestOf } from './licences.ts';
 
-/** @param packages folders of packages of npm. @param node folder of Node, if it is inside too */
+/**
+ * @param packages the npm package directories
+ * @param node the Node directory, if the package includes Node
+ */
 export function sbom(name: string, packages: readonly string[], node?: string): string {
   const components = [...packages.map(packageOf), ...(node === undefined ? [] : [nodeIn(node)])];
   const unique = new Map(components.map((component) => [component['bom-ref'], component]));
@@ -36,7 +39,7 @@ function packageOf(folder: string) {
   return { type: 'library', 'bom-ref': purl, name, version: release, purl, licenses: [{ expression: license }] };
 }
 
-/** The CPE lets scanners find the holes of Node. */
+/** The CPE lets scanners find Node vulnerabilities. */
 function nodeIn(folder: string) {
   const { version: release } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as { readonly version: string };
   const purl = `pkg:generic/node@${release}`;

@@ -1,4 +1,4 @@
-/** Runs the executable for arm64 on this machine: it takes a backup, verifies it and restores it. */
+/** Smoke-tests the arm64 executable on this host: it takes a backup, verifies it and restores it. */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,7 +9,7 @@ import { initialClusterOf, newSites, startRestored } from '../../test/support/re
 import { program } from '../programs.ts';
 import { ROOT } from './bundle.ts';
 
-/** qemu translates each instruction: a command takes ten times as long and more. */
+/** Under QEMU emulation, a command takes at least ten times as long. */
 const SLOW_MS = 300_000;
 
 export async function tryArm64(executable: string): Promise<void> {
@@ -31,14 +31,14 @@ export async function tryArm64(executable: string): Promise<void> {
     const { token } = JSON.parse(await warden('restore', '--latest', '--from', 'store', ...places)) as { readonly token: string };
     await using restored = await startRestored({ minor: '3.6', sites, token });
     const count = await restored.etcdctl(['get', '/fill/', '--prefix', '--count-only', '--write-out=fields']);
-    if (!count.includes('"Count" : 100')) throw new Error(`the restored cluster has other data: ${count}`);
-    console.log('the executable for arm64 has taken, verified and restored a backup');
+    if (!count.includes('"Count" : 100')) throw new Error(`the restored cluster has different data: ${count}`);
+    console.log('the arm64 executable took, verified and restored a backup');
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
 }
 
-/** Debian has the libraries of other processors beside its own. */
+/** Debian installs the libraries for other architectures next to the native ones. */
 function translator(): string[] {
   const qemu = program('qemu-aarch64-static');
   return [qemu, '-L', join(dirname(qemu), '../aarch64-linux-gnu')];

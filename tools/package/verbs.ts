@@ -1,13 +1,13 @@
-/** The commands with their visible flags, for the man page and the shells. */
+/** Describes the commands and their visible flags, for the man page and the shell completions. */
 import { terminalOutput } from '../../src/cli/output/terminal.ts';
 import { buildProgram } from '../../src/cli/program.ts';
 import { VERBS } from '../../src/cli/verbs.ts';
 import type { Verb } from '../../src/cli/verb.ts';
 
 export interface Flag {
-  /** `--store`, without the value. */
+  /** The flag without its value, such as `--store`. */
   readonly name: string;
-  /** What follows it: `name`, `path`. */
+  /** The placeholder for the value, such as `name` or `path`. */
   readonly value: string | undefined;
   readonly description: string;
 }

@@ -8,50 +8,52 @@ const { PROGRAMS, VERSION } = require('./table.cjs');
 
 const GO_MODULES = path.resolve(__dirname, '../go');
 
-/** Programs that setup made, shared by every checkout of this user. The XDG rules count a relative path as unset. */
+/** Returns the cache of binaries, which all checkouts of this user share. The XDG specification treats a relative path as unset. */
 function cacheFolder() {
   const { XDG_CACHE_HOME: home = '' } = process.env;
   return path.join(path.isAbsolute(home) ? home : path.join(os.homedir(), '.cache'), 'etcd-warden');
 }
 
-/** Looks in the chosen folders, in PATH and in the cache. */
+/** Searches the directories in ETCD_WARDEN_TOOLS, then PATH, then the cache. */
 function find(name) {
-  const chosen = (process.env.ETCD_WARDEN_TOOLS || '').split(path.delimiter).filter(Boolean);
-  const searched = PROGRAMS[name].static ? [] : (process.env.PATH || '').split(path.delimiter).filter((folder) => path.isAbsolute(folder));
-  const cached = cachedFolder(name);
+  const configured = (process.env.ETCD_WARDEN_TOOLS || '').split(path.delimiter).filter(Boolean);
+  const searched = PROGRAMS[name].static
+    ? []
+    : (process.env.PATH || '').split(path.delimiter).filter((directory) => path.isAbsolute(directory));
+  const cached = cachedToolDirectory(name);
   return (
-    firstIn(
+    findFirst(
       name,
       'ETCD_WARDEN_TOOLS',
-      chosen.flatMap((folder) => [path.resolve(folder, name), path.resolve(folder)]),
+      configured.flatMap((directory) => [path.resolve(directory, name), path.resolve(directory)]),
     ) ||
     // The tests may need a fix that an older patch release lacks.
-    firstIn(name, 'PATH', searched, pinnedVersion(name)) ||
-    firstIn(name, 'cache', [cached, path.join(cached, 'bin'), path.join(cached, 'usr/bin')])
+    findFirst(name, 'PATH', searched, pinnedVersion(name)) ||
+    findFirst(name, 'cache', [cached, path.join(cached, 'bin'), path.join(cached, 'usr/bin')])
   );
 }
 
-function firstIn(name, from, folders, oldest) {
-  for (const folder of folders) {
-    const found = inFolder(name, folder);
+function findFirst(name, from, directories, oldest) {
+  for (const directory of directories) {
+    const found = probeDirectory(name, directory);
     if (found && !olderThan(found.version, oldest)) return { from, ...found };
   }
   return undefined;
 }
 
-/** All commands of a program in one folder, if each of them runs and the minor version fits. */
-function inFolder(name, folder) {
+/** Returns the commands of a tool if all of them are in the directory, run, and have the required minor version. */
+function probeDirectory(name, directory) {
   const { commands, minor } = PROGRAMS[name];
-  const files = commands.map((command) => path.join(folder, command));
+  const files = commands.map((command) => path.join(directory, command));
   if (!files.every((file) => fs.existsSync(file))) return undefined;
-  const asked = commands.filter((command) => VERSION[command] !== null);
-  const versions = asked.map((command) => versionOf(path.join(folder, command), VERSION[command]));
+  const versioned = commands.filter((command) => VERSION[command] !== null);
+  const versions = versioned.map((command) => probeVersion(path.join(directory, command), VERSION[command]));
   if (versions.some((version) => version === undefined || (minor && !version.startsWith(`${minor}.`)))) return undefined;
   return { version: versions[0], paths: Object.fromEntries(commands.map((command, index) => [command, files[index]])) };
 }
 
-/** Undefined when the command does not run. Some builds have no version: they count as `unknown`. */
-function versionOf(file, args = ['--version']) {
+/** Returns undefined if the command does not run, and `unknown` for builds that report no version. */
+function probeVersion(file, args = ['--version']) {
   const { status, stdout, stderr } = spawnSync(file, args, { encoding: 'utf8', timeout: 20_000 });
   return status === 0 ? (/\d+\.\d+(\.\d+)?/.exec(stdout + stderr) || ['unknown'])[0] : undefined;
 }
@@ -63,24 +65,24 @@ function olderThan(version, wanted) {
   return at !== undefined && (a[at] || 0) < (b[at] || 0);
 }
 
-/** The pins are part of the name: a changed go.sum is built anew, beside the old one. */
-function cachedFolder(name) {
-  const suffix = PROGRAMS[name].go ? `${pinnedVersion(name)}-${pinsOf(moduleOf(name))}` : 'debian';
+/** The name includes a hash of the pinned versions, so a changed go.sum causes a new build next to the old one. */
+function cachedToolDirectory(name) {
+  const suffix = PROGRAMS[name].go ? `${pinnedVersion(name)}-${hashPins(moduleOf(name))}` : 'debian';
   return path.join(cacheFolder(), 'tools', `${name.replace(/-3\.[567]$/, '')}-${suffix}`);
 }
 
-/** The folder in tools/go that pins a program. */
+/** Returns the directory in tools/go that pins a tool's version. */
 function moduleOf(name) {
   return PROGRAMS[name].module || name;
 }
 
-function pinsOf(goModule) {
+function hashPins(goModule) {
   const hash = crypto.createHash('sha256');
   for (const file of ['go.mod', 'go.sum']) hash.update(fs.readFileSync(path.join(GO_MODULES, goModule, file)));
   return hash.digest('hex').slice(0, 8);
 }
 
-/** The version in go.mod of the module that the first command belongs to. */
+/** Returns the go.mod version of the module that contains the first command. */
 function pinnedVersion(name) {
   const { go } = PROGRAMS[name];
   if (go === undefined) return undefined;
@@ -89,14 +91,14 @@ function pinnedVersion(name) {
   return required.find(([, module]) => `${Object.values(go)[0]}/`.startsWith(`${module}/`))[2];
 }
 
-/** Where found programs are written down. Checkouts with other pins share the cache, but not this file. */
+/** Returns the file that records the binaries found. Checkouts with different pinned versions share the cache, but not this file. */
 function manifestFile() {
   const hash = crypto.createHash('sha256');
-  for (const goModule of fs.readdirSync(GO_MODULES).sort()) hash.update(`${goModule} ${pinsOf(goModule)}\n`);
+  for (const goModule of fs.readdirSync(GO_MODULES).sort()) hash.update(`${goModule} ${hashPins(goModule)}\n`);
   return path.join(cacheFolder(), `programs-${hash.digest('hex').slice(0, 8)}.json`);
 }
 
-/** Empty when setup has not run, or with other chosen folders. */
+/** Returns an empty manifest if setup has not run, or ran with a different ETCD_WARDEN_TOOLS. */
 function readManifest() {
   try {
     const { chosenFolders, programs } = JSON.parse(fs.readFileSync(manifestFile(), 'utf8'));
@@ -118,17 +120,17 @@ function writeManifest(programs) {
 }
 
 module.exports = {
-  cachedFolder,
+  cachedToolDirectory,
   cacheFolder,
   find,
   GO_MODULES,
-  inFolder,
+  probeDirectory,
   manifestFile,
   moduleOf,
   olderThan,
   pinnedVersion,
   readManifest,
   usable,
-  versionOf,
+  probeVersion,
   writeManifest,
 };

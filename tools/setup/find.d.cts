@@ -1,4 +1,4 @@
-/** What setup found for one program, and where it came from. */
+/** The binaries that setup found for one tool, and where they came from. */
 export interface FoundProgram {
   from: string;
   version: string;
@@ -8,5 +8,5 @@ export interface FoundProgram {
 export function cacheFolder(): string;
 export function manifestFile(): string;
 export function readManifest(): Record<string, FoundProgram>;
-/** Whether its files are still there. */
+/** Returns whether the entry's files still exist. */
 export function usable(entry: FoundProgram | undefined): boolean;

@@ -1,6 +1,7 @@
 'use strict';
-// Loaded into npm while it installs. npm silently leaves out optional packages that do not fit its own Node, such as the native parts of the linter
-// and of Vitest on Node 18. But they will run on the pinned one, and npm has no option to say so.
+// This file is preloaded into npm during installation. npm silently skips optional packages that do not support its own
+// Node version, such as the native parts of the linter and Vitest on Node 18. They will run on the pinned Node, but npm
+// has no option to specify that.
 const { version } = require('../node/package.json');
 
 Object.defineProperty(process, 'version', { value: `v${version}` });

@@ -3,17 +3,20 @@ const { execFileSync } = require('node:child_process');
 const crypto = require('node:crypto');
 const fs = require('node:fs');
 const path = require('node:path');
-const { plainError, run, say, step, withLock } = require('./support.cjs');
+const { plainError, run, log, step, withLock } = require('./support.cjs');
 
 const ROOT = path.resolve(__dirname, '../..');
 const MODULES = path.join(ROOT, 'node_modules');
-// Inside node_modules, so that both are removed together.
+// The stamp is inside node_modules, so that both are removed together.
 const STAMP = path.join(MODULES, '.etcd-warden-setup');
 const PINNED_NODE = path.join(MODULES, '.bin', 'node');
-// The first 22.x that runs TypeScript without a flag.
-const OLDEST_NODE = [22, 18];
+// This is the first 22.x release that runs TypeScript without a flag.
+const MIN_NODE_VERSION = [22, 18];
 
-/** Installs the locked packages and the pinned Node, unless node_modules holds exactly them. @returns whether it did anything */
+/**
+ * Installs the locked packages and the pinned Node, unless node_modules is up to date.
+ * @returns whether anything was installed
+ */
 async function ensurePackages() {
   const lockfile = fs.readFileSync(path.join(ROOT, 'package-lock.json'));
   const wanted = `${crypto.createHash('sha256').update(lockfile).digest('hex')} ${process.platform} ${process.arch}`;
@@ -29,39 +32,41 @@ async function ensurePackages() {
 }
 
 async function install() {
-  // No install scripts: no package needs one, and a script that does not run can do no harm.
-  // Both kinds of packages are named, because NODE_ENV=production or the user's .npmrc would leave them out.
+  // Install scripts are disabled, because no package needs one and they are a security risk.
+  // Dev and optional packages are included explicitly, because NODE_ENV=production or the user's .npmrc would omit
+  // them.
   const args = ['ci', '--include=dev', '--include=optional', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'];
-  // Under `npm run` the same npm is used again: PATH may lead to a Node inside the folder that is being replaced.
+  // Under `npm run`, reuse the same npm: PATH may point to a Node binary inside the directory that is being replaced.
   const npm = process.env.npm_execpath;
   const [command, ...before] = npm && /npm-cli\.c?js$/.test(npm) ? [process.execPath, npm] : ['npm'];
   const NODE_OPTIONS = `${process.env.NODE_OPTIONS || ''} --require ${JSON.stringify(path.join(__dirname, 'for-pinned-node.cjs'))}`;
   await run(command, [...before, ...args], { cwd: ROOT, env: { ...process.env, NODE_OPTIONS } }).catch((error) => {
     throw plainError(
-      `npm could not install the packages of package-lock.json. Check that npm reaches its registry, then try again.\n${error.message}`,
+      `npm could not install the packages in package-lock.json. Check that npm can reach its registry, then retry.\n${error.message}`,
     );
   });
 }
 
-/** The pinned Node; where none is published for this platform, the one that runs this, if it runs TypeScript. */
+/** Links the pinned Node. If none is published for this platform, links the current Node, provided that it runs TypeScript. */
 function ensureNode() {
   const { platform, arch, versions, execPath } = process;
-  // The packages for all processors have a command of this name, and npm 9 removes it together with those that do not fit.
+  // The packages for all architectures provide a `node` command, and npm 9 removes the link together with the packages
+  // that do not apply.
   linkNode(`../node-${platform}-${arch}/bin/node`);
   try {
     const version = execFileSync(PINNED_NODE, ['--version'], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }).trim();
-    say(`node: ${version} (pinned by tools/node)`);
+    log(`node: ${version} (pinned by tools/node)`);
     return;
   } catch {
-    // No pinned one runs here.
+    // The pinned Node does not run on this platform.
   }
   const [major, minor] = versions.node.split('.').map(Number);
-  if (major < OLDEST_NODE[0] || (major === OLDEST_NODE[0] && minor < OLDEST_NODE[1]))
+  if (major < MIN_NODE_VERSION[0] || (major === MIN_NODE_VERSION[0] && minor < MIN_NODE_VERSION[1]))
     throw plainError(
-      `no pinned Node exists for ${platform} ${arch}, and this one is ${versions.node}: install Node ${OLDEST_NODE.join('.')} or newer`,
+      `no pinned Node exists for ${platform} ${arch}, and the current version is ${versions.node}: install Node ${MIN_NODE_VERSION.join('.')} or newer`,
     );
   linkNode(execPath);
-  say(`node: ${versions.node} of this machine (none is pinned for ${platform} ${arch})`);
+  log(`node: ${versions.node} from this host (none is pinned for ${platform} ${arch})`);
 }
 
 function linkNode(target) {

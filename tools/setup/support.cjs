@@ -1,28 +1,28 @@
 'use strict';
-// What the parts of setup share: messages, commands, locks, and folders that appear only when they are whole.
+// Shared setup helpers: logging, running commands, locks, and atomic creation of directories.
 const { spawn } = require('node:child_process');
 const fs = require('node:fs');
 const path = require('node:path');
 
-/** Setup writes to standard error: the output of the program that runs after it stays clean. */
-function say(line) {
+/** Setup logs to standard error, which keeps the output of the script that runs after it clean. */
+function log(line) {
   process.stderr.write(`setup: ${line}\n`);
 }
 
 async function step(what, work) {
   const started = Date.now();
-  say(`${what} ...`);
+  log(`${what} ...`);
   const result = await work();
-  say(`${what}: done in ${((Date.now() - started) / 1000).toFixed(1)} s`);
+  log(`${what}: done in ${((Date.now() - started) / 1000).toFixed(1)} s`);
   return result;
 }
 
-/** An error that is shown without a stack. */
+/** Creates an error that is printed without a stack trace. */
 function plainError(message) {
   return Object.assign(new Error(message), { plain: true });
 }
 
-/** @returns {Promise<string>} standard output; a failure tells the last lines of both outputs */
+/** @returns {Promise<string>} standard output; on failure, the error includes the last lines of both streams */
 function run(command, args, options = {}) {
   return new Promise((resolve, reject) => {
     const child = spawn(command, args, { ...options, stdio: ['ignore', 'pipe', 'pipe'] });
@@ -35,16 +35,19 @@ function run(command, args, options = {}) {
     child.on('close', (code, signal) => {
       const lines = both.trim().split('\n').slice(-15).join('\n  ');
       if (code === 0) resolve(output);
-      else reject(new Error(`${command} ${args.join(' ')} ended with ${signal || code}:\n  ${lines}`));
+      else reject(new Error(`${command} ${args.join(' ')} exited with ${signal || code}:\n  ${lines}`));
     });
   });
 }
 
-/** Two setups at once do not build the same thing twice. The file holds the pid of its owner; the lock of a dead one is taken over. */
+/**
+ * Prevents concurrent setup processes from building the same thing twice. The lock file contains the owner's PID. A
+ * stale lock is taken over.
+ */
 async function withLock(file, work) {
   fs.mkdirSync(path.dirname(file), { recursive: true });
-  for (let told = false; !take(file); told = true) {
-    if (!told) say(`waiting for another setup; if there is none, delete ${file}`);
+  for (let logged = false; !tryLock(file); logged = true) {
+    if (!logged) log(`waiting for another setup process; if there is none, delete ${file}`);
     await new Promise((resolve) => setTimeout(resolve, 200));
   }
   try {
@@ -54,7 +57,7 @@ async function withLock(file, work) {
   }
 }
 
-function take(file) {
+function tryLock(file) {
   try {
     fs.writeFileSync(file, String(process.pid), { flag: 'wx' });
     return true;
@@ -62,7 +65,7 @@ function take(file) {
     if (error.code !== 'EEXIST') throw error;
   }
   try {
-    // A lock that is not written yet gives 0, which is this process group.
+    // A lock file that is still empty yields PID 0, which means this process group.
     process.kill(Number(fs.readFileSync(file, 'utf8')), 0);
   } catch (error) {
     if (error.code === 'ESRCH') fs.rmSync(file, { force: true });
@@ -70,14 +73,14 @@ function take(file) {
   return false;
 }
 
-/** Fills a folder under another name and renames it: a setup that is killed leaves nothing that looks finished. */
-async function published(folder, work) {
-  const partial = `${folder}.partial`;
+/** Fills a directory under a temporary name and then renames it, so a killed setup leaves nothing that looks complete. */
+async function createAtomically(directory, work) {
+  const partial = `${directory}.partial`;
   fs.rmSync(partial, { recursive: true, force: true });
   fs.mkdirSync(partial, { recursive: true });
   await work(partial);
-  fs.rmSync(folder, { recursive: true, force: true });
-  fs.renameSync(partial, folder);
+  fs.rmSync(directory, { recursive: true, force: true });
+  fs.renameSync(partial, directory);
 }
 
-module.exports = { plainError, published, run, say, step, withLock };
+module.exports = { plainError, createAtomically, run, log, step, withLock };

@@ -1,6 +1,7 @@
 'use strict';
-// The real programs by name: the commands of each, and how to get them when the machine has none. tools/go pins the versions that Go builds.
-// `unoptimized` is for large programs that run for seconds and in no benchmark: compiling them takes much longer than all their work.
+// Lists the external tools by name, with their commands and how to obtain them if the host lacks them. tools/go pins
+// the versions that Go builds. `unoptimized` is for large binaries that run only for seconds and in no benchmark, so
+// that compile time dominates.
 
 const GO = 'Go 1.21 or newer, or';
 const VERSION = {
@@ -14,12 +15,12 @@ const VERSION = {
   busybox: ['--help'],
   ip: ['-V'],
   ssh: ['-V'],
-  // It has no flag for its version, so `ssh` answers for both.
+  // ssh-keygen has no version flag, so the version of `ssh` is used for both.
   'ssh-keygen': null,
 };
 
 const PROGRAMS = {
-  // Go cannot resolve the module path of 3.4; Debian 12 has this release.
+  // Go cannot resolve the module path of 3.4, but Debian 12 ships this release.
   'etcd-3.4': {
     commands: ['etcd', 'etcdctl'],
     minor: '3.4',
@@ -28,7 +29,7 @@ const PROGRAMS = {
     install: 'etcd 3.4',
   },
   ...Object.fromEntries(['3.5', '3.6', '3.7'].map((minor) => [`etcd-${minor}`, etcd(minor)])),
-  // For the demo: the etcd of the distribution.
+  // The demo can use the distribution's etcd.
   'etcd-any': { commands: ['etcd', 'etcdctl'], debian: ['etcd-server', 'etcd-client'], install: `${GO} etcd` },
   versitygw: { commands: ['versitygw'], go: { versitygw: 'github.com/versity/versitygw/cmd/versitygw' }, install: `${GO} VersityGW` },
   seaweedfs: { commands: ['weed'], go: { weed: 'github.com/seaweedfs/seaweedfs/weed' }, install: 'Go 1.26 or newer, or SeaweedFS' },
@@ -39,15 +40,15 @@ const PROGRAMS = {
     install: 'the package age',
   },
   bbolt: { commands: ['bbolt'], go: { bbolt: 'go.etcd.io/bbolt/cmd/bbolt' }, install: `${GO} the bbolt command` },
-  // Debian's Alertmanager looks for its template in /usr/share.
+  // Debian's Alertmanager expects its template in /usr/share, so it is built from source.
   alertmanager: {
     commands: ['alertmanager'],
     go: { alertmanager: 'github.com/prometheus/alertmanager/cmd/alertmanager' },
     unoptimized: true,
     install: `${GO} Alertmanager`,
   },
-  // With Helm 3 and the definitions of the Prometheus operator, which the tests of the chart need. One module for Helm and Kubernetes gives both the same
-  // versions of their packages, so that Go compiles these once: half of Kubernetes.
+  // This includes Helm 3 and the Prometheus Operator CRDs, which the chart tests need. Helm and Kubernetes share one Go
+  // module, so they use the same dependency versions, and Go compiles those packages (half of Kubernetes) only once.
   helm: {
     commands: ['helm', 'helm-3', 'prometheus-crds'],
     module: 'kubernetes',
@@ -60,17 +61,17 @@ const PROGRAMS = {
     commands: ['kube-apiserver', 'kubectl'],
     module: 'kubernetes',
     go: { 'kube-apiserver': 'k8s.io/kubernetes/cmd/kube-apiserver', kubectl: 'k8s.io/kubernetes/cmd/kubectl' },
-    // Both would say that they are 0.0.0.
+    // Without this, both binaries would report version 0.0.0.
     versionVariable: 'k8s.io/component-base/version.gitVersion',
     unoptimized: true,
     install: `${GO} kube-apiserver and kubectl`,
   },
-  // For the image. That of the machine may need libraries.
+  // The container image needs a static busybox. The host's may be dynamically linked.
   busybox: {
     commands: ['busybox'],
     debian: ['busybox-static'],
     static: true,
-    install: 'busybox-static, and name its folder in ETCD_WARDEN_TOOLS',
+    install: 'busybox-static, and add its directory to ETCD_WARDEN_TOOLS',
   },
   zstd: { commands: ['zstd'], debian: ['zstd'], libraries: ['libzstd1', 'liblz4-1'], install: 'the package zstd' },
   'systemd-analyze': {
@@ -92,14 +93,14 @@ const PROGRAMS = {
     librariesOf: 'openssh-client',
     install: 'the package openssh-client',
   },
-  // Networks of test hosts.
+  // Tests use `ip` to create networks for their hosts.
   ip: {
     commands: ['ip'],
     debian: ['iproute2'],
     libraries: ['libbpf1', 'libelf1', 'libmnl0', 'libcap2', 'libxtables12', 'libbsd0', 'libmd0', 'libdb5.3', 'libtirpc3'],
     install: 'the package iproute2',
   },
-  // Debian's headless shell is a third of the size of its browser. Its own start script wants it in /usr/lib.
+  // Debian's headless shell is a third of the size of the full browser. Its launcher script expects it in /usr/lib.
   chromium: {
     commands: ['chromium'],
     debian: ['chromium-headless-shell', 'chromium-common'],
@@ -108,7 +109,7 @@ const PROGRAMS = {
     install: 'the package chromium',
   },
   aws: { commands: ['aws'], install: 'awscli' },
-  // For `npm run package`. The libraries are those that programs for arm64 load.
+  // `npm run package` needs QEMU, and the libraries that arm64 binaries load.
   'qemu-aarch64-static': {
     commands: ['qemu-aarch64-static'],
     debian: ['qemu-user-static', 'libc6-arm64-cross', 'libstdc++6-arm64-cross', 'libgcc-s1-arm64-cross'],
@@ -117,7 +118,7 @@ const PROGRAMS = {
   },
 };
 
-/** What most tests need comes first. The first build of the last one takes longer than those of all others together. */
+/** The most widely used binaries come first. The initial build of the last one takes longer than all others combined. */
 const TESTED = [
   'etcd-3.6',
   'etcd-3.4',
@@ -139,7 +140,10 @@ const TESTED = [
   'kube-apiserver',
 ];
 
-/** `one-etcd` is the etcd that is quickest to get. SeaweedFS takes twenty times as long to build as VersityGW, so `npm test` goes without it. */
+/**
+ * `one-etcd` is whichever etcd is quickest to obtain. SeaweedFS takes twenty times as long to build as VersityGW, so
+ * `npm test` skips it.
+ */
 const MODES = {
   unit: [],
   demo: ['one-etcd'],

@@ -1,4 +1,4 @@
-/** By name: the commands of each program, and how to get them. */
+/** The commands of each tool and how to obtain them, keyed by name. */
 export const PROGRAMS: Record<string, object>;
-/** Names of programs, in the order in which set-up makes them. */
+/** The tool names, in the order in which setup builds them. */
 export const MODES: Record<'test', readonly string[]>;

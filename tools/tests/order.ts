@@ -1,4 +1,7 @@
-/** The order of test files: integration tests whose programs are set up come first, the longest of them first, so that none is left alone at the end. */
+/**
+ * Orders the test files. Integration tests whose binaries are set up run first, longest first, so that no long file
+ * runs alone at the end.
+ */
 import { readFileSync } from 'node:fs';
 import { relative } from 'node:path';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
@@ -7,7 +10,7 @@ import { readManifest, usable } from '../setup/find.cjs';
 import { MODES } from '../setup/table.cjs';
 import { readDurations } from './times.ts';
 
-/** Of a file that is not among the recorded ones, because it is new or short. */
+/** This duration is assumed for a file that has no recorded duration, because it is new or short. */
 const USUAL_SECONDS = 10;
 
 export class Order extends BaseSequencer {
@@ -21,7 +24,7 @@ export class Order extends BaseSequencer {
       .map((file) => {
         const path = relative(file.project.vitest.config.root, file.moduleId);
         const missing = expandPrograms(namedPrograms(readFileSync(file.moduleId, 'utf8'))).filter((name) => !usable(programs[name]));
-        // Set-up makes them in this order.
+        // Setup builds the binaries in this order.
         return { file, wait: Math.max(-1, ...missing.map((name) => MODES.test.indexOf(name))), seconds: seconds[path] ?? USUAL_SECONDS };
       })
       .toSorted((a, b) => a.wait - b.wait || b.seconds - a.seconds);

@@ -1,12 +1,13 @@
-/** The tests of test support need to run only when it has changed. */
+/** The tests of the test support code need to run only when that code has changed. */
 import { spawnSync } from 'node:child_process';
 
 const PATHS = ['test/support', 'test/integration/support'];
 const WEEK_SECONDS = 7 * 24 * 3600;
 
 /**
- * True for a change that is not committed, and during a week of commits after one that is, so that at least one run sees it. Git answers in
- * a fresh clone too; in one without history, the last commit seems to have changed everything. Without an answer, it counts as changed.
+ * Returns true for an uncommitted change, and for a week of commits after a committed one, so that at least one run
+ * covers it. This also works in a fresh clone. In a clone without history, the last commit appears to have changed
+ * everything. If git fails, the code counts as changed.
  */
 export function supportChanged(cwd: string): boolean {
   const git = (...args: string[]): string | undefined => {

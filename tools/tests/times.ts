@@ -1,4 +1,4 @@
-/** Prints how long the files of a run took, so that growth is seen, and records it for the order of the next runs. */
+/** Prints the duration of the slowest test files to make growth visible, and records the durations to order later runs. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import type { Reporter, TestModule } from 'vitest/node';
@@ -6,10 +6,10 @@ import type { Reporter, TestModule } from 'vitest/node';
 const ROOT = join(import.meta.dirname, '../..');
 const RECORD = join(ROOT, 'test/integration/durations.json');
 const SHOWN = 20;
-/** Shorter files need no place in the order. */
+/** Shorter files do not affect the order, so they are not recorded. */
 const RECORDED_SECONDS = 20;
 
-/** Seconds by path. */
+/** Returns the recorded durations in seconds, keyed by path. */
 export function readDurations(): Readonly<Record<string, number>> {
   return JSON.parse(readFileSync(RECORD, 'utf8')) as Record<string, number>;
 }

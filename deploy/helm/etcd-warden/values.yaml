@@ -1,15 +1,15 @@
-# README.md describes all values, docs/kubernetes.md the installation.
+# README.md describes all values, and docs/kubernetes.md describes the installation.
 
-# `cronjob` takes one backup per run. `deployment` runs the daemon for an etcd outside of this chart, `sidecar` an etcd cluster with a
-# daemon in each pod, `control-plane` the daemon on the control-plane nodes, for the etcd of Kubernetes itself.
+# `cronjob` takes one backup per run. `deployment` runs the daemon for an external etcd. `sidecar` runs an etcd cluster with a daemon in
+# each pod. `control-plane` runs the daemon on the control-plane nodes, for the Kubernetes cluster's own etcd.
 mode: cronjob
 
-# The configuration file of etcd-warden. It needs at least one store.
+# The etcd-warden configuration file. It needs at least one store.
 config:
   clusters: {}
   stores: {}
 
-# Options for each cluster in `config.clusters` that does not set them itself.
+# Default options for every cluster in `config.clusters`.
 clusterDefaults:
   retention:
     keepLast: 6
@@ -17,7 +17,7 @@ clusterDefaults:
     keepDaily: 7
     keepWeekly: 5
     keepMonthly: 12
-  # `drill.image` turns drills on.
+  # `drill.image` enables drills.
   drill:
     schedule: 'off'
 
@@ -31,7 +31,7 @@ etcdTls:
 image:
   # The image that you built from the Dockerfile.
   repository: etcd-warden
-  # Default: the version of the chart.
+  # Default: the chart's `appVersion`.
   tag: ''
   # `Always`, `IfNotPresent` or `Never`.
   pullPolicy: IfNotPresent
@@ -39,111 +39,112 @@ image:
 imagePullSecrets: []
 
 cronjob:
-  # New attempts after a failure that a retry can cure.
+  # Number of retries after a retryable failure.
   retries: 2
-  # Time limit for a run with all its attempts.
+  # Timeout for a run, including all retries.
   deadlineSeconds: 5400
   # A run that is this late is skipped.
   startingDeadlineSeconds: 1800
 
 deployment:
-  # The daemons elect one of them, which works. The others stand by.
+  # The daemons use leader election: one is active, and the others stand by.
   replicas: 2
-  # PersistentVolumeClaim for recorded changes that are not in the stores yet. Without it, they are lost with the pod. With several replicas
-  # it must be `ReadWriteMany`.
+  # PersistentVolumeClaim for the part of the change log that has not been uploaded yet. Without it, that part is lost with the pod. With
+  # several replicas it must be `ReadWriteMany`.
   changesClaim: ''
 
 sidecar:
   # Name of the StatefulSet and of its Service.
   name: etcd
-  # Members of the cluster. The number cannot change later.
+  # Number of etcd members. It cannot be changed later.
   replicas: 3
-  # Image of etcd.
+  # The etcd image.
   image: gcr.io/etcd-development/etcd:v3.6.16
-  # Size of the volume of each member.
+  # Size of each member's volume.
   storage: 10Gi
-  # Default: that of the cluster.
+  # Default: the cluster's default StorageClass.
   storageClassName: ''
-  # Resources of etcd.
+  # Resources for the etcd container.
   resources:
     requests: { cpu: 500m, memory: 512Mi }
     limits: { memory: 2Gi }
 
 controlPlane:
-  # `kubeadm`, `rke2` or `k3s`. It decides where the certificates are, and which nodes have them.
+  # `kubeadm`, `rke2` or `k3s`. It determines where the certificates are, and which nodes have them.
   platform: kubeadm
-  # Folder of each node with the client certificate of etcd, if it is not the usual one of the platform.
+  # Directory on each node that contains the etcd client certificate, if it differs from the platform default.
   certificates: ''
-  # Encryption configuration of the API server on each node, such as /etc/kubernetes/enc/enc.yaml. Each backup tries its keys. With kubeadm,
-  # the pods see its whole folder.
+  # Path of the API server's encryption configuration on each node, such as /etc/kubernetes/enc/enc.yaml. Each backup tests its keys. With
+  # kubeadm, the pods mount the file's entire directory.
   encryptionConfig: ''
-  # Folder of each node for recorded changes that are not in the stores yet.
+  # Directory on each node for the part of the change log that has not been uploaded yet.
   changes: /var/lib/etcd-warden-kubernetes
-  # SELinux lets only such containers read the certificates and write into this folder. Nodes without SELinux ignore it.
+  # With SELinux, containers need these options to read the certificates and write to `controlPlane.changes`. Other nodes ignore them.
   seLinuxOptions: { type: spc_t, level: s0 }
-  # `Default` uses the DNS servers of the node, so backups continue when CoreDNS is down. Stores inside the cluster need
+  # `Default` uses the node's DNS servers, so backups continue when CoreDNS is down. Stores inside the cluster need
   # `ClusterFirstWithHostNet`.
   dnsPolicy: Default
 
 drill:
-  # Image with the etcd that the cluster runs, such as `registry.k8s.io/etcd:3.7.0-0`. It turns drills on (docs/drill.md), which need the etcd.
+  # The etcd image that the cluster runs, such as `registry.k8s.io/etcd:3.7.0-0`. Setting it enables drills (docs/drill.md), which need the
+  # etcd binary.
   image: ''
-  # Memory for the restored data: twice the database and 256 MiB.
+  # Memory for the restored data: twice the database size plus 256 MiB.
   space: 2Gi
-  # Memory limit of etcd-warden with drills, unless `resources` sets one: this space and 1 GiB.
+  # Memory limit for etcd-warden when drills are enabled, unless `resources` sets one. Use `drill.space` plus 1 GiB.
   memory: 3Gi
 
 monitoring:
   serviceMonitor:
-    # Lets the Prometheus operator read the metrics of the daemon.
+    # Creates a ServiceMonitor, so that the Prometheus Operator scrapes the daemon.
     enabled: false
-    # Labels by which your Prometheus selects it.
+    # Labels that your Prometheus uses to select this resource.
     labels: {}
-    # Time between two readings.
+    # Scrape interval.
     interval: 30s
   prometheusRule:
-    # Creates the alerts of docs/alerts.md. For `cronjob`, alerts on its Jobs, which need kube-state-metrics.
+    # Creates the alerts in docs/alerts.md. In `cronjob` mode, it creates alerts on the Jobs instead, which require kube-state-metrics.
     enabled: false
-    # Labels by which your Prometheus selects it.
+    # Labels that your Prometheus uses to select this resource.
     labels: {}
 
 networkPolicy:
-  # Lets only metrics in, and only etcd, the stores and DNS out.
+  # Allows ingress only for metrics, and egress only to etcd, the stores and DNS.
   enabled: false
-  # Who may read the metrics, as `from` in a NetworkPolicy. Default: all pods.
+  # Peers that may scrape the metrics, as `from` in a NetworkPolicy. Default: all pods.
   metricsFrom: []
-  # Who may use etcd in the mode `sidecar`. Default: all pods.
+  # Peers that may connect to etcd in `sidecar` mode. Default: all pods.
   etcdFrom: []
-  # Further `egress` rules, for example for webhooks or the address of a proxy.
+  # Additional `egress` rules, for example for webhooks or a proxy.
   egress: []
 
 serviceAccount:
-  # An existing account.
+  # Name of an existing ServiceAccount.
   name: ''
-  # With annotations, such as those for a role of AWS, the chart creates an account.
+  # If you set annotations, such as for an AWS IAM role, the chart creates a ServiceAccount.
   annotations: {}
 
-# Resources of etcd-warden. Default: what the mode needs.
+# Resources for the etcd-warden container. The default depends on the mode.
 resources: {}
-# Space for compressed snapshots on their way to the stores.
+# Space for compressed snapshots that are waiting to be uploaded.
 stateSize: 8Gi
 # Default for `control-plane`: the nodes with the label `node-role.kubernetes.io/control-plane`.
 nodeSelector: {}
-# Default for `control-plane`: the taints that the platform gives these nodes.
+# Default for `control-plane`: tolerations for the taints that the platform sets on these nodes.
 tolerations: []
-# Further rules for the choice of a node.
+# Affinity rules for scheduling the pods.
 affinity: {}
-# Class that decides which pods go first when a node is full.
+# PriorityClass, which determines which pods are evicted first when a node is full.
 priorityClassName: ''
-# Environment variables of etcd-warden, as in a container: `[{ name: HTTPS_PROXY, value: 'http://proxy:3128' }]`.
+# Environment variables for etcd-warden, as in a container spec: `[{ name: HTTPS_PROXY, value: 'http://proxy:3128' }]`.
 env: []
-# Secrets and ConfigMaps whose entries become variables, as in a container: `[{ secretRef: { name: proxy } }]`.
+# Secrets and ConfigMaps whose entries become environment variables, as in a container spec: `[{ secretRef: { name: proxy } }]`.
 envFrom: []
-# Further labels of the pods.
+# Additional pod labels.
 podLabels: {}
-# Further annotations of the pods.
+# Additional pod annotations.
 podAnnotations: {}
-# Further volumes, for example a PersistentVolumeClaim for a store with `type: local`.
+# Additional volumes, for example a PersistentVolumeClaim for a store with `type: local`.
 volumes: []
-# Where the container of etcd-warden mounts them.
+# Additional volume mounts for the etcd-warden container.
 volumeMounts: []

@@ -1,4 +1,4 @@
-# A daemon on each control-plane node of kubeadm, for the etcd of Kubernetes itself. One of them works, the others stand by.
+# A daemon on each kubeadm control-plane node, for the Kubernetes cluster's own etcd. One daemon is active, and the others stand by.
 #
 # Before you apply this file, build the image (docker build .), set the bucket, and create a Secret:
 #   kubectl create secret generic etcd-warden --from-file=s3-access-key-id --from-file=s3-secret-access-key

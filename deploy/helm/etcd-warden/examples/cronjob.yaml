@@ -1,4 +1,4 @@
-# One backup every hour, as a Job. Its pod runs under the pod security standard *restricted*.
+# One backup every hour, as a Job. Its pod meets the *restricted* Pod Security Standard.
 #
 # Before you apply this file, build the image (docker build .), set the endpoints and the bucket, and create two Secrets:
 #   kubectl create secret generic etcd-client-tls --from-file=ca.crt --from-file=tls.crt --from-file=tls.key

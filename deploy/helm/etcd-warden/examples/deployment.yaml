@@ -1,4 +1,4 @@
-# Two daemons for an etcd outside of Kubernetes. One of them works, the other stands by.
+# Two daemons for an etcd outside Kubernetes. One daemon is active, and the other stands by.
 #
 # Before you apply this file, build the image (docker build .), set the endpoints and the bucket, and create two Secrets:
 #   kubectl create secret generic etcd-client-tls --from-file=ca.crt --from-file=tls.crt --from-file=tls.key

@@ -1,4 +1,4 @@
-# An etcd cluster of three members with a daemon beside each. One of the daemons works, the others stand by.
+# A three-member etcd cluster with a daemon in each pod. One daemon is active, and the others stand by.
 #
 # Before you apply this file, build the image (docker build .), set the bucket, and create a Secret:
 #   kubectl create secret generic etcd-warden --from-file=s3-access-key-id --from-file=s3-secret-access-key

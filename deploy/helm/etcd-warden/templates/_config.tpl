@@ -1,4 +1,4 @@
-{{- /* The configuration of etcd-warden: the values, and under them what the mode knows. */ -}}
+{{- /* Renders the etcd-warden configuration: the user's values, merged over the defaults for the mode. */ -}}
 {{- define "etcd-warden.config" -}}
 {{- $mode := include "etcd-warden.mode" . -}}
 {{- $config := deepCopy .Values.config -}}
@@ -25,7 +25,7 @@
 {{- end -}}
 {{- $general := deepCopy .Values.clusterDefaults -}}
 {{- if eq $mode "sidecar" -}}
-  {{- /* Recorded changes share the volume with the data of etcd. */ -}}
+  {{- /* The change log shares its volume with the etcd data. */ -}}
   {{- $general = mergeOverwrite (dict "changes" (dict "limit" "512MiB")) $general -}}
 {{- end -}}
 {{- if include "etcd-warden.drillImage" . -}}
@@ -45,7 +45,7 @@
 {{- range $name, $cluster := $clusters -}}
   {{- $given := $cluster | default dict -}}
   {{- if not (or $given.endpoints $known.endpoints) -}}
-  {{- fail (printf "config.clusters.%s.endpoints is empty: set the client addresses of etcd, such as https://10.0.0.1:2379" $name) -}}
+  {{- fail (printf "config.clusters.%s.endpoints is empty: set the etcd client URLs, such as https://10.0.0.1:2379" $name) -}}
   {{- end -}}
   {{- $_ := set $clusters $name (mergeOverwrite (deepCopy $general) (deepCopy $known) $given) -}}
 {{- end -}}
@@ -54,7 +54,7 @@
 {{- if ne $mode "cronjob" -}}
   {{- $everywhere := or (ne $mode "control-plane") .Values.monitoring.serviceMonitor.enabled -}}
   {{- $_ := set $defaults "http" (dict "listen" ($everywhere | ternary "0.0.0.0:9378" "127.0.0.1:9378")) -}}
-  {{- /* Shorter than terminationGracePeriodSeconds. */ -}}
+  {{- /* This must be shorter than terminationGracePeriodSeconds. */ -}}
   {{- $_ := set $defaults "daemon" (dict "grace" "20s") -}}
 {{- end -}}
 {{- mergeOverwrite $defaults $config | toYaml -}}
@@ -69,7 +69,7 @@
 {{- $port -}}
 {{- end -}}
 
-{{- /* Client addresses of the StatefulSet, by name because all of its daemons use one configuration. */ -}}
+{{- /* Lists the client URLs of the StatefulSet. They use DNS names, because all its daemons share one configuration. */ -}}
 {{- define "etcd-warden.members" -}}
 {{- $name := .Values.sidecar.name -}}
 {{- range until (int .Values.sidecar.replicas) }}
@@ -77,7 +77,7 @@
 {{- end }}
 {{- end -}}
 
-{{- /* The port of an address, or the second word of the list. */ -}}
+{{- /* Takes a list of an address and a default port. Returns the port of the address, or else the default. */ -}}
 {{- define "etcd-warden.portOf" -}}
 {{- $host := regexReplaceAll "^[a-zA-Z]+://" (first . | toString | trim) "" | splitList "/" | first -}}
 {{- regexFind ":[0-9]+$" $host | trimPrefix ":" | default (last .) -}}

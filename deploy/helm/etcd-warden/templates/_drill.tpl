@@ -1,14 +1,14 @@
-{{- /* Without this image, there are no drills. Values of an older release, as with --reuse-values, have no `drill`. */ -}}
+{{- /* Drills are disabled without this image. Values from an older release (--reuse-values) have no `drill` key. */ -}}
 {{- define "etcd-warden.drillImage" -}}
 {{- with (.Values.drill).image -}}
 {{- if eq (include "etcd-warden.mode" $) "cronjob" -}}
-{{- fail "drill.image needs a daemon: in the mode cronjob there are no drills" -}}
+{{- fail "drill.image needs a daemon: cronjob mode does not run drills" -}}
 {{- end -}}
 {{ . }}
 {{- end -}}
 {{- end -}}
 
-{{- /* Images of etcd have no shell and no `cp`. So the first container brings both, and the second one copies etcd out of its own image. */ -}}
+{{- /* etcd images have no shell and no `cp`. The first init container provides both, and the second copies the etcd binary out of its image. */ -}}
 {{- define "etcd-warden.initContainers" -}}
 {{- with include "etcd-warden.drillImage" . }}
 initContainers:
@@ -20,7 +20,7 @@ initContainers:
   - name: drill-etcd
     image: {{ . }}
     command: [/drill/busybox, sh, -c]
-    # A wrong image must stop neither the backups nor the etcd beside them. The next drill reports it.
+    # A wrong image must not stop the backups, or an etcd in the same pod. The next drill reports it.
     args:
       - |
         PATH=$PATH:/usr/local/bin
@@ -37,7 +37,7 @@ resources: { requests: { cpu: 50m, memory: 32Mi }, limits: { memory: 128Mi } }
 volumeMounts: [{ name: drill-tools, mountPath: /drill }]
 {{- end -}}
 
-{{- /* The etcd of a drill, and its data in memory, count as memory of etcd-warden. */ -}}
+{{- /* A drill's etcd and its in-memory data count toward the memory limit of the etcd-warden container. */ -}}
 {{- define "etcd-warden.resources" -}}
 {{- $root := index . 0 -}}
 {{- $limit := empty (include "etcd-warden.drillImage" $root) | ternary (index . 2) (($root.Values.drill).memory | default "3Gi") -}}

@@ -1,4 +1,4 @@
-{{- /* `Control Plane`, `controlPlane` and `control_plane` mean the same. */ -}}
+{{- /* `Control Plane`, `controlPlane` and `control_plane` are equivalent. */ -}}
 {{- define "etcd-warden.mode" -}}
 {{- $mode := .Values.mode | toString | lower | replace "-" "" | replace "_" "" | replace " " "" -}}
 {{- $modes := dict "cronjob" "cronjob" "deployment" "deployment" "sidecar" "sidecar" "controlplane" "control-plane" "kubeadm" "control-plane" -}}
@@ -11,7 +11,7 @@
 {{- get $modes $mode -}}
 {{- end -}}
 
-{{- /* Where a platform keeps the client certificate of etcd, and how it labels and taints the nodes of the control plane. */ -}}
+{{- /* Describes where a platform keeps the etcd client certificate, and how it labels and taints its control-plane nodes. */ -}}
 {{- define "etcd-warden.platform" -}}
 {{- $name := .Values.controlPlane.platform | default "kubeadm" | toString | lower | trim -}}
 name: {{ $name }}
@@ -24,7 +24,7 @@ tolerations: [{ key: node-role.kubernetes.io/control-plane, operator: Exists, ef
 folder: /var/lib/rancher/{{ $name }}/server/tls/etcd
 files: { caFile: server-ca.crt, certFile: client.crt, keyFile: client.key }
 label: 'true'
-# Rancher and the manuals of both taint servers in several ways, some with NoExecute.
+# Rancher and the RKE2 and k3s manuals taint server nodes in several ways, some with NoExecute.
 tolerations:
   - { key: node-role.kubernetes.io/control-plane, operator: Exists }
   - { key: node-role.kubernetes.io/etcd, operator: Exists }
@@ -51,7 +51,7 @@ tolerations:
 {{- $name -}}
 {{- end -}}
 
-{{- /* All CronJobs: one for each cluster. */ -}}
+{{- /* Lists the CronJob names, one per cluster. */ -}}
 {{- define "etcd-warden.jobNames" -}}
 {{- $clusters := (include "etcd-warden.config" . | fromYaml).clusters -}}
 {{- range $cluster, $_ := $clusters }}
@@ -64,7 +64,7 @@ app.kubernetes.io/name: {{ if eq (include "etcd-warden.mode" .) "sidecar" }}etcd
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
-{{- /* Kubernetes takes only texts, and `--set` makes a number or a boolean of some. */ -}}
+{{- /* Converts values to strings. Kubernetes accepts only strings here, but `--set` parses some as numbers or booleans. */ -}}
 {{- define "etcd-warden.texts" -}}
 {{- $texts := dict -}}
 {{- range $name, $value := . }}{{ $_ := set $texts $name (toString $value) }}{{ end -}}
@@ -88,7 +88,7 @@ automountServiceAccountToken: false
 enableServiceLinks: false
 {{- end -}}
 
-{{- /* What `restricted` asks of a pod and of a container. */ -}}
+{{- /* The `restricted` Pod Security Standard requires these pod and container settings. */ -}}
 {{- define "etcd-warden.podSecurity" -}}
 runAsNonRoot: true
 runAsUser: 65532
@@ -141,7 +141,7 @@ affinity: {{ toYaml . | nindent 2 }}
 {{- end }}
 {{- end -}}
 
-{{- /* In the pod of etcd, a missing Secret must not stop etcd, and a full emptyDir must not evict it. */ -}}
+{{- /* In an etcd pod, a missing Secret must not stop etcd, and a full emptyDir must not evict it. */ -}}
 {{- define "etcd-warden.volumes" -}}
 {{- $mode := include "etcd-warden.mode" . -}}
 {{- $beside := eq $mode "sidecar" -}}
@@ -155,11 +155,11 @@ affinity: {{ toYaml . | nindent 2 }}
 - name: etcd-tls
   secret: { secretName: {{ . }}, defaultMode: 0440 }
 {{- end }}
-# Compressed snapshots wait here for slow uploads: usually a fifth of the database, at worst all of it.
+# Compressed snapshots wait here for slow uploads: usually a fifth of the database size, at worst its full size.
 - name: state
   emptyDir: {{ if $beside }}{}{{ else }}{ sizeLimit: {{ .Values.stateSize }} }{{ end }}
 {{- if has $mode (list "deployment" "control-plane") }}
-# With `changes.keep`, recorded changes wait here until the stores have them.
+# With `changes.keep`, the change log is kept here until it is uploaded.
 - name: changes
   {{- if eq $mode "control-plane" }}
   hostPath: { path: {{ .Values.controlPlane.changes | default "/var/lib/etcd-warden-kubernetes" | quote }}, type: DirectoryOrCreate }
@@ -172,7 +172,7 @@ affinity: {{ toYaml . | nindent 2 }}
 {{- if include "etcd-warden.drillImage" . }}
 - name: drill-tools
   emptyDir: {}
-# In memory, because writes to the disk of an etcd can cost elections.
+# This volume is in memory, because writes to an etcd disk can cause leader elections.
 - name: drill-scratch
   emptyDir: { medium: Memory, sizeLimit: {{ .Values.drill.space | default "2Gi" }} }
 {{- end }}
@@ -183,14 +183,14 @@ affinity: {{ toYaml . | nindent 2 }}
 {{- end }}
 {{- end -}}
 
-{{- /* The first list: a container must not have one variable twice. */ -}}
+{{- /* Collects the user's environment variable names first, because a container must not define a name twice. */ -}}
 {{- define "etcd-warden.env" -}}
 {{- $names := list }}{{ range .Values.env }}{{ $names = append $names .name }}{{ end -}}
 {{- $secrets := and .Values.existingSecret (not (has "CREDENTIALS_DIRECTORY" $names)) -}}
 {{- if or $secrets $names }}
 env:
   {{- if $secrets }}
-  # Secrets are found here by their names (docs/configuration.md#secrets).
+  # etcd-warden looks up secrets here by name (docs/configuration.md#secrets).
   - { name: CREDENTIALS_DIRECTORY, value: /etc/secrets }
   {{- end }}
   {{- range .Values.env }}

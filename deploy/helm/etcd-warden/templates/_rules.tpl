@@ -1,4 +1,4 @@
-{{- /* Jobs end before Prometheus could ask them, so these alerts use kube-state-metrics. */ -}}
+{{- /* Jobs exit before Prometheus can scrape them, so these alerts use kube-state-metrics. */ -}}
 {{- define "etcd-warden.jobRules" -}}
 {{- $jobs := printf "{namespace=%q,cronjob=~%q}" .Release.Namespace (printf "%s(-.+)?" (include "etcd-warden.name" .)) -}}
 groups:
@@ -8,31 +8,31 @@ groups:
         expr: |-
           kube_cronjob_status_last_schedule_time{{ $jobs }}
             > on (namespace, cronjob) (kube_cronjob_status_last_successful_time{{ $jobs }} or on (namespace, cronjob) kube_cronjob_created{{ $jobs }})
-        # Longer than a run may take.
+        # This is longer than the timeout of a run.
         for: {{ div (add (int .Values.cronjob.deadlineSeconds) 1859) 60 }}m
         labels:
           severity: critical
         annotations:
-          summary: {{ `'{{ $labels.namespace }}/{{ $labels.cronjob }}: the last run made no complete backup'` }}
-          description: {{ `'The pod says why: kubectl get pods -n {{ $labels.namespace }} -o custom-columns=NAME:.metadata.name,REASON:.status.containerStatuses[*].state.terminated.message'` }}
+          summary: {{ `'{{ $labels.namespace }}/{{ $labels.cronjob }}: the last run did not produce a complete backup'` }}
+          description: {{ `'The pod status shows the cause: kubectl get pods -n {{ $labels.namespace }} -o custom-columns=NAME:.metadata.name,REASON:.status.containerStatuses[*].state.terminated.message'` }}
       - alert: EtcdWardenJobNotStarted
         expr: time() - kube_cronjob_next_schedule_time{{ $jobs }} > 3600
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: {{ `'{{ $labels.namespace }}/{{ $labels.cronjob }}: no backup was started at its time'` }}
-          description: Its earlier Job still runs, or the controllers of Kubernetes are down.
-      # kube-state-metrics leaves out the next start of a suspended CronJob.
+          summary: {{ `'{{ $labels.namespace }}/{{ $labels.cronjob }}: a scheduled backup did not start'` }}
+          description: The previous Job is still running, or the Kubernetes controllers are down.
+      # kube-state-metrics omits the next schedule time of a suspended CronJob.
       - alert: EtcdWardenJobSuspended
         expr: kube_cronjob_spec_suspend{{ $jobs }} == 1
         for: 1h
         labels:
           severity: critical
         annotations:
-          summary: {{ `'{{ $labels.namespace }}/{{ $labels.cronjob }} is suspended: there are no backups'` }}
+          summary: {{ `'{{ $labels.namespace }}/{{ $labels.cronjob }} is suspended: no backups are being taken'` }}
           description: {{ `'Resume it: kubectl patch cronjob -n {{ $labels.namespace }} {{ $labels.cronjob }} -p ''{"spec":{"suspend":false}}'''` }}
-      # Twice the time between two starts; 25 hours while the next start is unknown.
+      # The threshold is twice the schedule interval, or 25 hours while the next schedule time is unknown.
       - alert: EtcdWardenJobBackupTooOld
         expr: |-
           time() - (kube_cronjob_status_last_successful_time{{ $jobs }} or on (namespace, cronjob) kube_cronjob_created{{ $jobs }})
@@ -40,13 +40,13 @@ groups:
               2 * (kube_cronjob_next_schedule_time{{ $jobs }} - on (namespace, cronjob) kube_cronjob_status_last_schedule_time{{ $jobs }})
               or on (namespace, cronjob) 0 * kube_cronjob_created{{ $jobs }} + 90000
             )
-        # After a weekend without backups, the first run may still be under way.
+        # After a weekend without backups, the first run may still be in progress.
         for: {{ div (add (int .Values.cronjob.deadlineSeconds) 1859) 60 }}m
         labels:
           severity: critical
         annotations:
           summary: {{ `'{{ $labels.namespace }}/{{ $labels.cronjob }}: the newest complete backup is {{ $value | humanizeDuration }} old'` }}
-          description: {{ `'See how the last runs ended: kubectl get jobs,pods -n {{ $labels.namespace }}'` }}
+          description: {{ `'Check the results of the last runs: kubectl get jobs,pods -n {{ $labels.namespace }}'` }}
       - alert: EtcdWardenJobGone
         expr: |-
           {{- range $index, $name := include "etcd-warden.jobNames" . | fromYamlArray }}
@@ -56,6 +56,6 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: {{ `'{{ $labels.namespace }}/{{ $labels.cronjob }} is gone: there are no backups'` }}
-          description: The CronJob was deleted, or Prometheus gets no metrics from kube-state-metrics. `helm upgrade` creates it again.
+          summary: {{ `'{{ $labels.namespace }}/{{ $labels.cronjob }} is missing: no backups are being taken'` }}
+          description: The CronJob was deleted, or Prometheus receives no metrics from kube-state-metrics. `helm upgrade` recreates the CronJob.
 {{- end -}}

@@ -15,7 +15,7 @@ metadata:
 spec:
   schedule: {{ $schedule | quote }}
   timeZone: {{ $backup.timeZone | default "UTC" }}
-  # Never two backups at a time.
+  # Backups must never run concurrently.
   concurrencyPolicy: Forbid
   startingDeadlineSeconds: {{ $.Values.cronjob.startingDeadlineSeconds }}
   successfulJobsHistoryLimit: 3
@@ -26,10 +26,10 @@ spec:
       activeDeadlineSeconds: {{ $.Values.cronjob.deadlineSeconds }}
       podFailurePolicy:
         rules:
-          # A drained node or an eviction does not use up an attempt.
+          # A drained node or an eviction does not count as an attempt.
           - action: Ignore
             onPodConditions: [{ type: DisruptionTarget, status: 'True' }]
-          # Wrong configuration, missing key, suspect backup, refusal: a person must act, and a retry could hide the reason.
+          # An invalid configuration, a missing key, a suspect backup or a refusal needs an operator, and a retry could hide the cause.
           - action: FailJob
             onExitCodes: { containerName: backup, operator: In, values: [2, 12, 13, 14] }
       template:
@@ -41,7 +41,7 @@ spec:
         spec:
           restartPolicy: Never
           {{- include "etcd-warden.account" $ | nindent 10 }}
-          # Time to abort an upload. If the pod is killed earlier, the next run removes the remains.
+          # This allows time to abort an upload. If the pod is killed earlier, the next run removes the leftovers.
           terminationGracePeriodSeconds: 60
           securityContext: {{ include "etcd-warden.podSecurity" $ | nindent 12 }}
           {{- include "etcd-warden.placement" $ | nindent 10 }}
@@ -61,11 +61,11 @@ spec:
                 - --cluster={{ $cluster }}
                 - --config=/etc/etcd-warden/config.yaml
                 - --termination-message=/dev/termination-log
-              # For a failure before the backup begins.
+              # This covers failures before the backup starts.
               terminationMessagePolicy: FallbackToLogsOnError
               {{- include "etcd-warden.env" $ | nindent 14 }}
               securityContext: {{ include "etcd-warden.containerSecurity" $ | nindent 16 }}
-              # A backup needs at most 200 MiB, whatever the size of the database.
+              # A backup needs at most 200 MiB, regardless of the database size.
               resources: {{ $.Values.resources | default (dict "requests" (dict "cpu" "250m" "memory" "256Mi") "limits" (dict "memory" "512Mi")) | toYaml | nindent 16 }}
               volumeMounts: {{ include "etcd-warden.volumeMounts" $ | nindent 16 }}
           volumes: {{ include "etcd-warden.volumes" $ | nindent 12 }}

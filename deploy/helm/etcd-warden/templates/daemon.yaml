@@ -8,11 +8,11 @@ metadata:
   name: {{ include "etcd-warden.name" . }}
   labels: {{ include "etcd-warden.labels" . | nindent 4 }}
 spec:
-  # The daemons elect one of them in etcd. It takes the backups, and the others stand by.
+  # The daemons use leader election in etcd. The active daemon takes the backups, and the others stand by.
   {{- if not $onNode }}
   replicas: {{ .Values.deployment.replicas }}
   {{- if .Values.deployment.changesClaim }}
-  # The old pod ends first: most volumes can be used on one node only.
+  # The old pod stops first, because most volumes can be attached to only one node.
   strategy: { rollingUpdate: { maxSurge: 0, maxUnavailable: 1 } }
   {{- end }}
   {{- end }}
@@ -22,7 +22,7 @@ spec:
     metadata:
       labels: {{ include "etcd-warden.podLabels" . | nindent 8 }}
       annotations:
-        # New pods for a new configuration.
+        # A configuration change triggers a rollout.
         checksum/config: {{ include "etcd-warden.config" . | sha256sum }}
         {{- with .Values.podAnnotations }}
         {{- include "etcd-warden.texts" . | nindent 8 }}
@@ -64,7 +64,7 @@ spec:
           {{- include "etcd-warden.env" . | nindent 10 }}
           ports:
             - { name: warden, containerPort: {{ include "etcd-warden.port" . }} }
-          # Not /readyz: an old backup must alert a person, but must not stop a rollout.
+          # /readyz is not probed: an old backup must alert an operator, but must not block a rollout.
           livenessProbe:
             httpGet: { path: /healthz, port: warden{{ if $onNode }}, host: 127.0.0.1{{ end }} }
             initialDelaySeconds: 10
@@ -85,7 +85,7 @@ spec:
             {{- end }}
       volumes: {{ include "etcd-warden.volumes" . | nindent 8 }}
         {{- if $onNode }}
-        # Single files, because the folder also holds the key of the CA.
+        # Individual files are mounted, because the directory also contains the CA key.
         {{- range $platform.files }}
         - name: {{ . | replace "." "-" }}
           hostPath: { path: {{ $.Values.controlPlane.certificates | default $platform.folder | trimSuffix "/" }}/{{ . }}, type: File }
@@ -93,10 +93,10 @@ spec:
         {{- with .Values.controlPlane.encryptionConfig }}
         - name: encryption-config
           {{- if eq $platform.name "kubeadm" }}
-          # The folder, because a mounted file would stay the old one after a rotation of keys.
+          # The directory is mounted, because a mounted file would be stale after a key rotation.
           hostPath: { path: {{ dir . | quote }}, type: Directory }
           {{- else }}
-          # The folder also holds the kubeconfig of the administrator. After a rotation of keys, the container starts again.
+          # Only the file is mounted, because its directory contains the admin kubeconfig. The container restarts after a key rotation.
           hostPath: { path: {{ . | quote }}, type: File }
           {{- end }}
         {{- end }}

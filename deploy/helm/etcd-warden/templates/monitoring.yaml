@@ -2,7 +2,7 @@
 {{- with .Values.monitoring.serviceMonitor }}
 {{- if .enabled }}
 {{- if $cronjob }}
-{{- fail "monitoring.serviceMonitor needs a daemon: in the mode cronjob, watch the Jobs with monitoring.prometheusRule" }}
+{{- fail "monitoring.serviceMonitor needs a daemon: in cronjob mode, monitor the Jobs with monitoring.prometheusRule" }}
 {{- end }}
 apiVersion: v1
 kind: Service
@@ -31,7 +31,7 @@ spec:
       interval: {{ .interval }}
 {{- if eq (include "etcd-warden.mode" $) "sidecar" }}
 ---
-# The metrics of etcd itself, for the alerts on it.
+# The etcd alerts need etcd's own metrics.
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:

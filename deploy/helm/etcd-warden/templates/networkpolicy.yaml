@@ -1,7 +1,7 @@
 {{- if .Values.networkPolicy.enabled }}
 {{- $mode := include "etcd-warden.mode" . }}
 {{- if eq $mode "control-plane" }}
-{{- fail "networkPolicy.enabled does nothing in the mode control-plane: its pods use the network of the node, to which policies do not apply" }}
+{{- fail "networkPolicy.enabled does nothing in the mode control-plane: its pods use the host network, to which network policies do not apply" }}
 {{- end }}
 {{- $config := include "etcd-warden.config" . | fromYaml }}
 {{- $etcd := dict }}
@@ -30,7 +30,7 @@ spec:
   ingress: []
   {{- else }}
   ingress:
-    # Metrics. The kubelet's probes pass without a rule.
+    # This rule is for metrics. Kubelet probes need no rule.
     - ports: [{ protocol: TCP, port: {{ include "etcd-warden.port" . }} }]
       {{- with .Values.networkPolicy.metricsFrom }}
       from: {{ toYaml . | nindent 8 }}

@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/component: members
 spec:
   clusterIP: None
-  # Members find each other before they are ready.
+  # Members must find each other before they are ready.
   publishNotReadyAddresses: true
   selector: {{ include "etcd-warden.labels" . | nindent 4 }}
   ports:
@@ -90,8 +90,7 @@ spec:
             {{- if .Values.etcdTls.existingSecret }}
             - { name: etcd-tls, mountPath: /etc/etcd-tls, readOnly: true }
             {{- end }}
-        # This container must never make the pod of etcd unready. So it has no probes, and its first process starts the daemon again
-        # instead of ending.
+        # This container must never make the etcd pod unready. It has no probes, and its PID 1 restarts the daemon instead of exiting.
         - name: etcd-warden
           image: {{ include "etcd-warden.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
