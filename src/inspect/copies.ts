@@ -1,4 +1,4 @@
-/** Reads a backup from its best copy, and continues with the next one if that copy fails. */
+/** Reads a backup from its best copy, and fails over to the next copy on an error. */
 import { openObject, type OpenArchive } from '../archive/open.ts';
 import type { Backup, Copy } from '../catalog/types.ts';
 import { asError, WardenError } from '../errors.ts';
@@ -74,7 +74,7 @@ export async function openCopies(backup: Backup, options: CopyOptions): Promise<
           } catch (thrown) {
             options.signal.throwIfAborted();
             signal?.throwIfAborted();
-            if (offset < 0 || length < 0 || offset + length > size) throw thrown; // would fail on every copy
+            if (offset < 0 || length < 0 || offset + length > size) throw thrown; // This read would fail on every copy.
             copy = await replace(copy, asError(thrown));
           }
         }
@@ -85,10 +85,10 @@ export async function openCopies(backup: Backup, options: CopyOptions): Promise<
   };
 }
 
-/** An error of the archive names only a place inside of it. */
+/** Adds the backup ID and the store, because an archive error names only an offset. */
 function ofBackup({ id }: Backup, { failed, error }: { readonly failed: Store; readonly error: Error }): Error {
   if (!(error instanceof WardenError) || error.message.includes(id)) return error;
-  const hint = error.hint ?? 'to use another backup, give its id: `etcd-warden list` shows all';
+  const hint = error.hint ?? 'to use a different backup, pass its ID: `etcd-warden list` shows all backups';
   return new WardenError(error.code, `${id} on ${failed.name}: ${error.message}`, { hint, cause: error });
 }
 
@@ -97,9 +97,13 @@ async function openCopy({ id, cluster, manifest }: Backup, store: Store, options
   const archive = await openObject(store, key, options);
   if (archive.size === manifest.plain.bytes) return archive;
   await archive.close();
-  throw new WardenError('verification-failed', `${key} has ${archive.size} plain bytes, but its manifest says ${manifest.plain.bytes}`, {
-    hint: `verify the copies: ${command('etcd-warden', 'verify', id)}`,
-  });
+  throw new WardenError(
+    'verification-failed',
+    `${key} has ${archive.size} uncompressed bytes, but its manifest records ${manifest.plain.bytes}`,
+    {
+      hint: `verify the copies: ${command('etcd-warden', 'verify', id)}`,
+    },
+  );
 }
 
 /** Verified copies come first, and local ones before remote ones. Copies with a failed check are the last resort. */

@@ -1,4 +1,4 @@
-/** Finds the moment before keys were deleted, from all known changes of these keys. Pure. */
+/** Finds the revision just before keys were deleted, from all known changes to those keys. Pure. */
 
 export interface CountedChange {
   readonly main: bigint;
@@ -7,13 +7,13 @@ export interface CountedChange {
 }
 
 export interface Undone {
-  /** The last one at which there were the most keys. */
+  /** The last revision at which the key count was highest. */
   readonly revision: bigint;
-  /** How many followed. */
+  /** The number of deletions after that revision. */
   readonly deletions: number;
 }
 
-/** All keys of a large cluster can have millions of changes. */
+/** Bounds memory: the keys of a large cluster can have millions of changes. */
 const MOST_REVISIONS = 100_000;
 
 export class DeletionSearch {
@@ -22,7 +22,7 @@ export class DeletionSearch {
   #deletions = 0;
   #isLost = false;
 
-  /** @param most revisions that are remembered */
+  /** @param most the maximum number of revisions to track */
   constructor(most = MOST_REVISIONS) {
     this.#most = most;
   }
@@ -31,12 +31,12 @@ export class DeletionSearch {
     return this.#steps.size === 0;
   }
 
-  /** Keys were deleted, but in so many changes that no revision can be named. More changes do not alter this. */
+  /** Whether keys were deleted, but across too many revisions to name one. Further changes cannot reset this. */
   get isUnclear(): boolean {
     return this.#isLost && this.#deletions > 0;
   }
 
-  /** In any order. */
+  /** Accepts changes in any order. */
   add({ main, tombstone, version }: CountedChange): void {
     if (!tombstone && version !== 1n) return;
     this.#deletions += Number(tombstone);

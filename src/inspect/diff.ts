@@ -1,4 +1,7 @@
-/** Compares two backups, or a backup and the running cluster. Both give their keys in order, so memory holds only one key of each. */
+/**
+ * Compares two backups, or a backup and the running cluster. Both sides yield their keys in order, so only one key per
+ * side is in memory.
+ */
 import type { KeyDirectory, KeyRange } from './types.ts';
 import { liveAt } from './state.ts';
 
@@ -7,11 +10,11 @@ export interface SideKey {
   readonly createRevision: bigint;
   readonly modRevision: bigint;
   readonly version: bigint;
-  /** 0n = none. */
+  /** 0n means no lease. */
   readonly lease: bigint;
-  /** Undefined if only reading the value would show it. */
+  /** Undefined if the size is unknown without reading the value. */
   readonly valueBytes: number | undefined;
-  /** Place of the value in the file. Many values are read fastest in this order. */
+  /** The offset of the value in the file. Reading many values is fastest in this order. */
   readonly at?: number | undefined;
   /** The buffer is valid until the next read of the same side. */
   value(signal: AbortSignal): Promise<Buffer>;
@@ -31,7 +34,7 @@ export interface DiffCounts {
   added: number;
   removed: number;
   changed: number;
-  /** Keys that were written again with the same value and lease. */
+  /** Keys that were rewritten with the same value and lease. */
   rewritten: number;
   same: number;
   /** Differences in etcd-warden's own keys, which are not listed. */
@@ -44,7 +47,7 @@ export interface DiffOptions {
   readonly sameHistory: boolean;
   /** Whether a key belongs to etcd-warden. */
   readonly own?: ((key: Buffer) => boolean) | undefined;
-  /** Judges keys that both sides have. Default: by revision in the same history, otherwise by value. */
+  /** Compares a key that exists on both sides. Default: by revision within the same history, otherwise by value. */
   readonly compare?: ((before: SideKey, after: SideKey) => 'same' | 'changed') | undefined;
   readonly signal: AbortSignal;
   /** Updated during the comparison. */
@@ -117,7 +120,7 @@ async function compareKeys(
   if (sameHistory && identical) return 'same';
   if (before.lease !== after.lease) return 'changed';
   if (before.valueBytes !== undefined && after.valueBytes !== undefined && before.valueBytes !== after.valueBytes) return 'changed';
-  const value = Buffer.from(await before.value(signal)); // both sides may share a buffer
+  const value = Buffer.from(await before.value(signal)); // Both sides may share a buffer.
   if (!value.equals(await after.value(signal))) return 'changed';
   return identical ? 'same' : 'rewritten';
 }

@@ -9,8 +9,8 @@ import { inspectScratch } from './scratch.ts';
 import type { KeyDirectory, OpenedSnapshot, OpenSnapshotOptions } from './types.ts';
 
 /**
- * The caller closes the directory before the snapshot.
- * @returns `indexed` if a search reads only a few blocks, and not the whole file
+ * The caller closes the key directory before the snapshot.
+ * @returns `indexed` if a lookup reads only a few blocks instead of the whole file
  */
 export async function directoryOf(
   snapshot: OpenedSnapshot,
@@ -22,7 +22,7 @@ export async function directoryOf(
     if (directory !== undefined) {
       if (options.signedObjects !== undefined && !(await isIndexSigned(snapshot, options.signedObjects, signal)))
         note?.(
-          `the key index of ${snapshot.name} has no trusted signature, so keys may be missing in this answer; \`${command('etcd-warden', 'verify', snapshot.name, '--repair-index')}\` builds it again`,
+          `the key index of ${snapshot.name} has no trusted signature, so keys may be missing from this result; \`${command('etcd-warden', 'verify', snapshot.name, '--repair-index')}\` rebuilds the index`,
         );
       return { directory, indexed: true };
     }
@@ -39,15 +39,19 @@ export async function directoryOf(
 }
 
 /**
- * Notices an older object under the name of this backup. With an index this check is not needed, because the index contains
- * the hash of its snapshot.
+ * Detects an older object stored under the name of this backup. A key index makes this check unnecessary, because it
+ * contains the hash of its snapshot.
  * @throws WardenError `verification-failed`
  */
 async function checkRevision({ backup, name, file }: OpenedSnapshot, signal: AbortSignal): Promise<void> {
   if (backup === undefined) return;
   const { revision } = await readHead(await openBolt(file, signal), signal);
   if (String(revision) === backup.manifest.revision) return;
-  throw new WardenError('verification-failed', `${name} ends at revision ${revision}, but its manifest says ${backup.manifest.revision}`, {
-    hint: `verify the copies: ${command('etcd-warden', 'verify', name)}`,
-  });
+  throw new WardenError(
+    'verification-failed',
+    `${name} ends at revision ${revision}, but its manifest records ${backup.manifest.revision}`,
+    {
+      hint: `verify the copies: ${command('etcd-warden', 'verify', name)}`,
+    },
+  );
 }

@@ -1,4 +1,4 @@
-/** Opens a snapshot in a plain file: as etcdctl saves it, or compressed, zipped or encrypted. Names other kinds of files. */
+/** Opens a snapshot file: as etcdctl saves it, or compressed, zipped or encrypted. Reports the type of any other file. */
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { isAge } from '../archive/age.ts';
@@ -17,11 +17,11 @@ import { inspectScratch } from './scratch.ts';
 import type { OpenedSnapshot, OpenSnapshotOptions } from './types.ts';
 
 type FileOptions = Pick<OpenSnapshotOptions, 'identities' | 'signal' | 'scratchFolder' | 'note' | 'progress'> & {
-  /** For the content of a zip archive. Default: an unencrypted file in the scratch folder. */
+  /** Holds the contents of a zip archive. Default: an unencrypted file in the scratch directory. */
   readonly scratch?: Scratch;
 };
 
-/** The database in a data directory of etcd. */
+/** The path of the database within an etcd data directory. */
 const DATABASE = 'member/snap/db';
 
 /** Enough to recognize every kind of file, and to read the title of an error page. */
@@ -43,17 +43,17 @@ export async function openSnapshotFile(path: string, options: FileOptions): Prom
 async function requireFile(path: string): Promise<void> {
   const found = await stat(path).catch(async (error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT' && error.code !== 'ENOTDIR') throw await diskError(error, 'open', path, 0);
-    throw new WardenError('nothing-found', `there is no file ${path}`, {
-      hint: 'for a backup in a store, give its id, and the store with --from',
+    throw new WardenError('nothing-found', `the file ${path} does not exist`, {
+      hint: 'for a backup in a store, pass the backup ID and name the store with --from',
     });
   });
   if (found.isDirectory()) {
     const database = await stat(`${path}/${DATABASE}`).catch(() => undefined);
     const hint =
       database === undefined
-        ? `to list backups in this folder: ${command('etcd-warden', 'list', '--from', path)}`
-        : `this is a data directory of etcd: stop the member, then use ${path}/${DATABASE}`;
-    throw new WardenError('usage', `${path} is a folder, not a snapshot`, { hint });
+        ? `to list backups in this directory: ${command('etcd-warden', 'list', '--from', path)}`
+        : `this is an etcd data directory: stop the member, then use ${path}/${DATABASE}`;
+    throw new WardenError('usage', `${path} is a directory, not a snapshot`, { hint });
   }
   if (!found.isFile()) throw new WardenError('usage', `${path} is not a regular file`, { hint: 'save the snapshot to a file first' });
 }
@@ -70,7 +70,7 @@ async function openAnyFile(path: string, options: FileOptions): Promise<OpenArch
     return { ...(await unpack(path, plain, scratch, signal)), encrypted: false, compressed: false };
   }
   const kind = foreignKind(path, start);
-  if (kind !== undefined) throw new WardenError('not-bolt', `${path} is ${kind.what}, not a snapshot of etcd 3`, { hint: kind.hint });
+  if (kind !== undefined) throw new WardenError('not-bolt', `${path} is ${kind.what}, not an etcd 3 snapshot`, { hint: kind.hint });
   try {
     return await openPath(path, options);
   } catch (error) {
@@ -94,19 +94,19 @@ async function startOf(path: string): Promise<Buffer> {
   }
 }
 
-/** Reports the content of a compressed or encrypted file by the name of that file. */
+/** Checks that the decoded content is a database. Errors name the compressed or encrypted file that contains it. */
 async function requireDatabase(file: OpenArchive, path: string, signal: AbortSignal): Promise<void> {
   const kind = foreignKind('', await file.read(0, Math.min(START_LENGTH, file.size), signal));
-  if (kind !== undefined) throw new WardenError('not-bolt', `${path} contains ${kind.what}, not a snapshot of etcd 3`, { hint: kind.hint });
+  if (kind !== undefined) throw new WardenError('not-bolt', `${path} contains ${kind.what}, not an etcd 3 snapshot`, { hint: kind.hint });
   try {
     await readMetas(file, signal);
   } catch (error) {
     if (!(error instanceof WardenError && error.code === 'not-bolt')) throw error;
-    throw new WardenError('not-bolt', `${path} is not a snapshot of etcd: ${error.message}`, { hint: error.hint, cause: error });
+    throw new WardenError('not-bolt', `${path} is not an etcd snapshot: ${error.message}`, { hint: error.hint, cause: error });
   }
 }
 
-/** Writes the plain bytes to a scratch file, because the format can only be read from its start. */
+/** Writes the decoded bytes to a scratch file, because the format can only be read sequentially. */
 async function unpack(
   path: string,
   plain: AsyncIterable<Buffer>,

@@ -1,4 +1,4 @@
-/** Recognizes other files by their first bytes, so that the error can name the mistake. */
+/** Identifies files that are not snapshots by their first bytes, so that the error can name the mistake. */
 import { packedFormat } from '../archive/packed-formats.ts';
 
 export interface ForeignKind {
@@ -6,35 +6,38 @@ export interface ForeignKind {
   readonly hint: string;
 }
 
-/** By the first bytes, as latin1. */
+/** File signatures, decoded as latin1. */
 const MAGICS: readonly (readonly [magic: string, what: string, hint: string])[] = [
-  ['-----BEGIN AGE', 'an age file in armour', 'convert it to a binary file first: age -d, then age -e without -a'],
+  ['-----BEGIN AGE', 'an ASCII-armored age file', 'convert it to a binary file first: age -d, then age -e without -a'],
   ['SQLite format 3\0', 'an SQLite database', 'k3s with kine uses SQLite instead of etcd'],
 ];
 
-/** @param name for logs and raft snapshots of etcd. @returns undefined if the file may be a snapshot */
+/**
+ * @param name the file name, used to recognize etcd WAL files and raft snapshots
+ * @returns undefined if the file may be a snapshot
+ */
 export function foreignKind(name: string, start: Buffer): ForeignKind | undefined {
-  if (start.length === 0) return { what: 'empty', hint: 'the program that writes it has probably failed: look for its error message' };
+  if (start.length === 0) return { what: 'empty', hint: 'the process that wrote the file probably failed: check its error output' };
   if (isBolt(start)) return undefined;
   const text = start.toString('latin1');
   const known = MAGICS.find(([magic]) => text.startsWith(magic));
   if (known !== undefined) return { what: known[1], hint: known[2] };
   const packed = packedFormat(start);
   if (packed !== undefined) return { what: packed.name, hint: `unpack it first: ${packed.unpack} > SNAPSHOT` };
-  if (isWriteAheadLog(name, start)) return { what: 'a write-ahead log of etcd', hint: DATABASE };
-  if (isRaftSnapshot(name, start)) return { what: 'a raft snapshot, in which etcd 2 kept its keys', hint: ETCD2 };
+  if (isWriteAheadLog(name, start)) return { what: 'an etcd write-ahead log', hint: DATABASE };
+  if (isRaftSnapshot(name, start)) return { what: 'a raft snapshot, in which etcd 2 stored its keys', hint: ETCD2 };
   return savedAnswer(start);
 }
 
-/** The magic number of the first meta page, in either byte order. */
+/** Checks the magic number of the first meta page, in either byte order. */
 function isBolt(start: Buffer): boolean {
   return start.length >= 20 && (start.readUInt32LE(16) === 0xed0cdaed || start.readUInt32BE(16) === 0xed0cdaed);
 }
 
 const DATABASE = 'use the file member/snap/db in the data directory, or a file from `etcdctl snapshot save`';
-const ETCD2 = 'etcd-warden cannot read backups of etcd 2 (`etcdctl backup`, v2 API)';
+const ETCD2 = 'etcd-warden cannot read etcd 2 backups (`etcdctl backup`, v2 API)';
 
-/** The first record of a log is `crcType`: 8 bytes of length, then walpb.Record { 1 type = 4, 2 crc } (server/storage/wal). */
+/** The first record of a WAL file is `crcType`: 8 bytes of length, then walpb.Record { 1 type = 4, 2 crc } (server/storage/wal). */
 function isWriteAheadLog(name: string, start: Buffer): boolean {
   return (
     name.endsWith('.wal') ||
@@ -47,12 +50,12 @@ function isRaftSnapshot(name: string, start: Buffer): boolean {
   return name.endsWith('.snap') || (start[0] === 0x08 && start.includes('{"Root":{"Path":"/"', 0, 'latin1'));
 }
 
-/** Of an error page, for one line of a message. */
+/** The maximum number of characters of an error page that a one-line message quotes. */
 const SHOWN = 160;
 
-const AGAIN = 'the program that saved the file got this answer instead of the snapshot: solve that, and save the snapshot again';
+const AGAIN = 'the tool that saved the file received this response instead of the snapshot: fix the cause, then save the snapshot again';
 
-/** An answer of a store, a proxy or a login page, which a program has saved as if it were the snapshot. */
+/** Recognizes a response from a store, a proxy or a login page that a tool saved as if it were the snapshot. */
 function savedAnswer(start: Buffer): ForeignKind | undefined {
   const text = printableText(start);
   if (text === undefined) return undefined;
@@ -60,7 +63,7 @@ function savedAnswer(start: Buffer): ForeignKind | undefined {
   const quoted = (said: string): string => `: ${said.replaceAll(/\s+/g, ' ').slice(0, SHOWN)}`;
   const code = inside(/<Code>([^<]+)/i);
   if (code !== undefined)
-    return { what: `an error message of an object store${quoted(`${code}. ${inside(/<Message>([^<]+)/i) ?? ''}`)}`, hint: AGAIN };
+    return { what: `an error response from an object store${quoted(`${code}. ${inside(/<Message>([^<]+)/i) ?? ''}`)}`, hint: AGAIN };
   if (/^<(?:!doctype html|html|head)\b/i.test(text)) {
     const title = inside(/<title[^>]*>([^<]+)/i) ?? inside(/<h1[^>]*>([^<]+)/i);
     return { what: `an HTML page${title === undefined ? '' : quoted(title)}`, hint: AGAIN };
@@ -68,14 +71,14 @@ function savedAnswer(start: Buffer): ForeignKind | undefined {
   if (text.startsWith('<')) return { what: `an XML document${quoted(text)}`, hint: AGAIN };
   if (/^[{[]/.test(text))
     return /"(?:errors?|message|detail|status)"\s*:/i.test(text)
-      ? { what: `an error message in JSON${quoted(text)}`, hint: AGAIN }
+      ? { what: `a JSON error response${quoted(text)}`, hint: AGAIN }
       : { what: 'a JSON document', hint: `${DATABASE}; ${ETCD2}` };
-  return { what: `a text${quoted(text)}`, hint: AGAIN };
+  return { what: `plain text${quoted(text)}`, hint: AGAIN };
 }
 
-/** Undefined for binary data, and for a few letters, which say nothing. */
+/** Returns undefined for binary data, and for text that is too short to be meaningful. */
 function printableText(start: Buffer): string | undefined {
-  // The last letter may be cut.
+  // The last character may be truncated.
   const text = start
     .toString('utf8')
     .replace(/^\uFEFF/, '')

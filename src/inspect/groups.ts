@@ -1,7 +1,7 @@
-/** Adds up numbers by group. Memory is bounded: of too many groups, the smallest become one. */
+/** Sums counts by group. To bound memory, the smallest groups are merged when there are too many. */
 
 export interface Group<Counts> {
-  /** Undefined for many small groups together. */
+  /** Undefined for the group that merges many small groups. */
   readonly name: string | undefined;
   readonly counts: Counts;
 }
@@ -12,9 +12,9 @@ export interface Grouped<Counts> {
   readonly total: Counts;
 }
 
-/** Each needs 200 bytes of memory. Keys without separators can have as many groups as there are keys. */
+/** Each group needs 200 bytes of memory. Keys without separators can produce one group per key. */
 const MAX_GROUPS = 50_000;
-/** A key can have a megabyte, and so can its prefix. */
+/** Limits the total length of group names: a key can be a megabyte long, and so can its prefix. */
 const MAX_NAMES = 32 * 2 ** 20;
 
 export class Groups<Counts extends { [Name in keyof Counts]: number }> {
@@ -26,7 +26,10 @@ export class Groups<Counts extends { [Name in keyof Counts]: number }> {
   #nameLength = 0;
   #others: Counts | undefined;
 
-  /** @param none all counts at 0 @param sizeOf decides which groups are the largest */
+  /**
+   * @param none all counts set to 0
+   * @param sizeOf ranks the groups by size
+   */
   constructor(none: Counts, sizeOf: (counts: Counts) => number, most = MAX_GROUPS) {
     this.#none = none;
     this.#sizeOf = sizeOf;
@@ -34,7 +37,7 @@ export class Groups<Counts extends { [Name in keyof Counts]: number }> {
     this.#total = { ...none };
   }
 
-  /** @param name undefined for small groups of another result */
+  /** @param name undefined for the merged small groups of another result */
   add(name: string | undefined, counts: Counts): void {
     this.#sum(this.#total, counts);
     if (name === undefined) return this.#sum((this.#others ??= { ...this.#none }), counts);

@@ -1,8 +1,8 @@
-/** The changes of one key in one or more backups with the same history. */
+/** Merges the changes to one key from one or more backups with the same history. */
 import type { RevisionMark } from '../format/types.ts';
 import type { KeyEntry, KeyRevision } from './types.ts';
 
-/** A revision was written after one time and not after the other. RFC 3339. */
+/** The interval in which a revision was written: later than `after`, and no later than `before`. Times are RFC 3339. */
 export interface TimeBracket {
   readonly after: string | undefined;
   readonly before: string | undefined;
@@ -11,7 +11,7 @@ export interface TimeBracket {
 export interface HistoryLine {
   readonly revision: KeyRevision;
   readonly when: TimeBracket;
-  /** Names of the snapshots with this change. */
+  /** The names of the snapshots that contain this change. */
   readonly heldBy: readonly string[];
 }
 
@@ -21,8 +21,8 @@ export interface KnownChanges {
 }
 
 /**
- * Returns the changes of all snapshots, oldest first.
- * @param marks known revisions at certain times, of the same history, in any order
+ * Returns the changes from all snapshots, oldest first.
+ * @param marks revisions of the same history with known times, in any order
  */
 export function mergeHistory(known: readonly KnownChanges[], marks: readonly RevisionMark[]): HistoryLine[] {
   const lines = new Map<string, { revision: KeyRevision; heldBy: string[] }>();
@@ -39,16 +39,16 @@ export function mergeHistory(known: readonly KnownChanges[], marks: readonly Rev
   return ordered.map(({ revision, heldBy }) => ({ revision, heldBy, when: brackets(revision.main) }));
 }
 
-/** Revisions above that of a mark were written after its time, all others before. */
+/** Revisions above a mark's revision were written after its time, and all others before it. */
 function bracketsOf(marks: readonly RevisionMark[]): (main: bigint) => TimeBracket {
   const known = marks.map(({ time, revision }) => ({ time, revision: BigInt(revision) }));
   return (main) => {
-    // In UTC with milliseconds, times compare like texts.
+    // UTC times with milliseconds can be compared as strings.
     let before: string | undefined;
     for (const { time, revision } of known) if (revision >= main && (before === undefined || time < before)) before = time;
     let after: string | undefined;
     for (const { time, revision } of known) {
-      // A recorder can be behind the cluster, so a later mark may still name an earlier revision.
+      // A recorder can lag behind the cluster, so a later mark may still name an earlier revision.
       const isEarlier = revision < main && (before === undefined || time <= before);
       if (isEarlier && (after === undefined || time > after)) after = time;
     }

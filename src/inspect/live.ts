@@ -1,4 +1,4 @@
-/** The running cluster, as a side of a comparison. */
+/** Presents the running cluster as one side of a diff. */
 import { WardenError } from '../errors.ts';
 import type { LiveRange } from '../etcd/live-range.ts';
 import type { DiffSide } from './diff.ts';
@@ -14,7 +14,7 @@ export function liveSide(live: LiveRange): DiffSide {
           async value(own) {
             const found = await live.get(key.key, own);
             if (found !== undefined) return found.value;
-            throw new WardenError('etcd-failed', `the cluster listed ${displayKey(key.key)}, but does not have it at the same revision`);
+            throw new WardenError('etcd-failed', `the cluster listed ${displayKey(key.key)}, but did not return it at the same revision`);
           },
         };
     },

@@ -1,4 +1,4 @@
-/** Compares the results for random databases with a simple model in memory. */
+/** Compares the results for random databases with a simple in-memory model. */
 import { describe, expect, test } from 'vitest';
 import { boltFile, inMemory } from '../../test/support/bolt-file.ts';
 import { memoryScratch, randomHistory, rawOf, stateAt, type ModelHistory } from '../../test/support/history.ts';
@@ -45,7 +45,7 @@ async function all(directory: KeyDirectory, range: KeyRange = {}): Promise<KeyEn
 }
 
 describe('a file without a key index', () => {
-  test('gives the same keys, states and values as the model', async () => {
+  test('yields the same keys, states and values as the model', async () => {
     for (let seed = 0; seed < 6; seed += 1) {
       const random = seeded(seed);
       const history = randomHistory({ random, steps: 30, compaction: seed % 2 === 0 ? 'none' : 'finished' });
@@ -89,7 +89,7 @@ describe('a file without a key index', () => {
     await expect(directory.value(entries[0]!, entries[0]!.revisions[0]!, signal)).rejects.toThrow('is closed');
   });
 
-  test('causes an error if it changes during reading', async () => {
+  test('causes an error if it changes while being read', async () => {
     const snapshot = snapshotOf(randomHistory({ random: seeded(7), steps: 5 }));
     let changed = false;
     const read: typeof snapshot.file.read = async (...range) => {
@@ -116,7 +116,7 @@ describe('a file without a key index', () => {
 describe('revisions', () => {
   const history = randomHistory({ random: seeded(5), steps: 20, compaction: 'finished' });
 
-  test('are available from the compaction to the end', async () => {
+  test('are available from the compact revision to the latest revision', async () => {
     expect(await heldRevisions(snapshotOf(history), signal)).toEqual({ first: history.compactRevision, last: history.revision });
     const young = randomHistory({ random: seeded(5), steps: 20 });
     expect(await heldRevisions(snapshotOf(young), signal)).toEqual({ first: 1n, last: young.revision });
@@ -130,7 +130,7 @@ describe('revisions', () => {
     });
   });
 
-  test('others are refused with the available range', () => {
+  test('outside the available range are refused, and the hint names the range', () => {
     const held = { first: 5n, last: 9n };
     expect(chooseRevision(undefined, held, 'x')).toBe(9n);
     expect(chooseRevision(5n, held, 'x')).toBe(5n);
@@ -140,7 +140,7 @@ describe('revisions', () => {
     expect(() => chooseRevision(10n, held, 'x')).toThrow(expect.objectContaining({ code: 'revision-future' }));
   });
 
-  test('the record without a key from a raised revision is ignored', () => {
+  test('the keyless record written by a revision bump is ignored', () => {
     const revision = { main: 9n, sub: 0n, tombstone: false, createRevision: 0n, version: 0n, lease: 0n, valueBytes: 0 };
     const entry = { key: Buffer.alloc(0), revisions: [revision] };
     expect(liveAt(entry, 9n)).toBeUndefined();
@@ -149,7 +149,7 @@ describe('revisions', () => {
 });
 
 describe('differences', () => {
-  /** The expected differences. */
+  /** Computes the expected differences from the model. */
   function expected(before: ModelHistory, a: bigint, b: bigint): { kinds: string[]; counts: DiffCounts } {
     const [old, next] = [stateAt(before.changes, a), stateAt(before.changes, b)];
     const counts = noDifferences();
@@ -172,7 +172,7 @@ describe('differences', () => {
     return { kinds, counts };
   }
 
-  test('between two revisions are the same as in the model, with and without reading values', async () => {
+  test('between two revisions match the model, with and without reading values', async () => {
     for (let seed = 0; seed < 5; seed += 1) {
       const random = seeded(100 + seed);
       const history = randomHistory({ random, steps: 25, keys: 8 });
@@ -299,7 +299,7 @@ describe('the history of a key', () => {
     expect(lines[0]!.when).toEqual({ after: undefined, before: undefined });
   });
 
-  test('has the times before and after a change, as far as marks are known', () => {
+  test('brackets each change with the times of the known marks', () => {
     const marks = [
       { time: '2026-11-22T12:00:00.000Z', revision: '8' },
       { time: '2026-11-22T10:00:00.000Z', revision: '3' },
@@ -315,7 +315,7 @@ describe('the history of a key', () => {
     expect(late!.when).toEqual({ after: '2026-11-22T12:00:00.000Z', before: undefined });
   });
 
-  test('regression: a recorder that was behind does not turn the two times around', () => {
+  test('regression: a lagging recorder does not swap the two times', () => {
     const marks = [
       { time: '2026-11-22T10:00:00.000Z', revision: '3' },
       { time: '2026-11-22T10:00:56.000Z', revision: '5' },
@@ -334,7 +334,7 @@ describe('ranges and similar keys', () => {
     expect(prefixRange(Buffer.alloc(0))).toEqual({});
   });
 
-  test('similar keys lack a slash or the registry, or have a typing error', async () => {
+  test('similar keys differ by a leading slash, the registry prefix or a typo', async () => {
     const record = (main: bigint, key: string): ReturnType<typeof rawOf> => {
       const value = {
         key: Buffer.from(key),

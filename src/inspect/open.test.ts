@@ -70,7 +70,7 @@ describe('a reference', () => {
 });
 
 describe('copies of a backup', () => {
-  test('reading continues with the next copy after an error, with a note', async () => {
+  test('a read fails over to the next copy after an error, with a note', async () => {
     const { stores, catalog, id, key } = await seeded(['one', 'two']);
     const notes: string[] = [];
     const opened = await openSnapshot(id, { catalog, stores, signal, note: (sentence) => notes.push(sentence) });
@@ -83,7 +83,7 @@ describe('copies of a backup', () => {
     await opened.close();
   });
 
-  test('the last error is reported if no copy is left; a wrong range does not change the copy', async () => {
+  test('the last error is reported if no copy is left; an invalid range causes no failover', async () => {
     const { stores, catalog, id, key } = await seeded(['one']);
     const opened = await openSnapshot(id, { catalog, stores, signal });
     await expect(opened.file.read(PLAIN.length, 1)).rejects.toThrow('cannot read 1 bytes');
@@ -91,7 +91,7 @@ describe('copies of a backup', () => {
     await expect(opened.file.read(0, 1024)).rejects.toMatchObject({ code: 'object-missing' });
   });
 
-  test('a stream continues with the next copy after an error', async () => {
+  test('a stream fails over to the next copy after an error', async () => {
     const { stores, catalog, id } = await seeded(['one', 'two']);
     const opened = await openSnapshot(id, { catalog, stores, signal });
     stores[0]!.fail('stream', new WardenError('store-unavailable', 'gone'));
@@ -101,7 +101,7 @@ describe('copies of a backup', () => {
     expect(Buffer.concat(parts).equals(PLAIN)).toBe(true);
   });
 
-  test('a copy with a wrong length is skipped', async () => {
+  test('a copy with the wrong length is skipped', async () => {
     const longer = zstdSeekable(Buffer.concat([PLAIN, Buffer.alloc(512)]));
     const { stores, catalog, id, key } = await seeded(['one', 'two']);
     stores[0]!.objects.set(key, { body: longer, modified: new Date() });
@@ -121,7 +121,7 @@ describe('copies of a backup', () => {
     await expect(openSnapshot(id, { catalog, stores, signal, store: 'three' })).rejects.toMatchObject({ code: 'nothing-found' });
   });
 
-  test('a missing private key is reported at once, because all copies need it', async () => {
+  test('a missing private key is reported immediately, because all copies need it', async () => {
     const stores = [memoryStore('one'), memoryStore('two')];
     const body = Buffer.from('age-encryption.org/v1\n-> X25519 a\n--- b\n');
     const manifest = seedBackup(stores, {
@@ -134,7 +134,7 @@ describe('copies of a backup', () => {
   });
 });
 
-describe('plain files', () => {
+describe('snapshot files', () => {
   let folder: string;
   beforeAll(() => (folder = mkdtempSync(join(tmpdir(), 'open-'))));
   afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -146,7 +146,7 @@ describe('plain files', () => {
     ['seekable', BODY],
     ['in one frame without a table', zstdCompressSync(PLAIN)],
     ['in two frames', Buffer.concat([zstdCompressSync(PLAIN.subarray(0, 1000)), zstdCompressSync(PLAIN.subarray(1000))])],
-  ])('a snapshot %s', async (name, bytes) => {
+  ])('opens a snapshot: %s', async (name, bytes) => {
     const path = join(folder, `${name}.x`);
     writeFileSync(path, bytes);
     const events: number[] = [];
@@ -160,7 +160,7 @@ describe('plain files', () => {
     await opened.close();
   });
 
-  test('a data directory and another folder cause different hints', async () => {
+  test('a directory, a device and a missing file each cause their own error', async () => {
     await expect(openSnapshot(`${folder}/`, { stores: [], signal })).rejects.toMatchObject({
       code: 'usage',
       hint: expect.stringContaining('--from'),
@@ -170,14 +170,14 @@ describe('plain files', () => {
   });
 });
 
-describe('other files', () => {
+describe('files that are not snapshots', () => {
   test.each([
     ['a.db', '\x1f\x8b\x08', 'gzip'],
     ['a.db', '\xfd7zXZ\0', 'xz'],
     ['a.db', 'BZh9', 'bzip2'],
     ['a.db', '\x04\x22\x4d\x18', 'lz4'],
     ['a.db', 'PK\x03\x04', 'zip'],
-    ['a.db', '-----BEGIN AGE ENCRYPTED FILE', 'armour'],
+    ['a.db', '-----BEGIN AGE ENCRYPTED FILE', 'ASCII-armored'],
     ['a.db', 'SQLite format 3\0', 'SQLite'],
     ['a.db', `${'\0'.repeat(257)}ustar`, 'tar'],
     ['a.db', '\x08\0\0\0\0\0\0\0\x08\x04\x10\0', 'write-ahead log'],
@@ -194,12 +194,14 @@ describe('other files', () => {
     ['a.db', '\xef\xbb\xbf<?xml version="1.0"?><Error><Code>BlobNotFound</Code>', 'an object store: BlobNotFound'],
     ['a.db', '<!DOCTYPE html>\n<html><head><title>502 Bad\n Gateway</title>', 'an HTML page: 502 Bad Gateway'],
     ['a.db', '<html><body><h1>Login</h1>', 'an HTML page: Login'],
-    ['a.db', '{"error":"unauthorized"}', 'an error message in JSON: {"error":"unauthorized"}'],
-    ['a.db', 'upstream connect error\n', 'a text: upstream connect error'],
-    ['a.db', 'version https://git-lfs.github.com/spec/v1\noid sha256:1', 'a text: version https://git-lfs'],
-  ])('%s with %j', (name, start, what) => expect(foreignKind(name, Buffer.from(start, 'latin1'))?.what).toContain(what));
+    ['a.db', '{"error":"unauthorized"}', 'a JSON error response: {"error":"unauthorized"}'],
+    ['a.db', 'upstream connect error\n', 'plain text: upstream connect error'],
+    ['a.db', 'version https://git-lfs.github.com/spec/v1\noid sha256:1', 'plain text: version https://git-lfs'],
+  ])('identifies %s that starts with %j', (name, start, what) =>
+    expect(foreignKind(name, Buffer.from(start, 'latin1'))?.what).toContain(what),
+  );
 
-  test('a database is recognised with any name, and unknown files are accepted', () => {
+  test('a database is recognized under any name, and unknown files are accepted', () => {
     expect(foreignKind('backup.snap', PLAIN.subarray(0, 512))).toBeUndefined();
     expect(foreignKind('x', boltFile({}, { bigEndian: true }).bytes)).toBeUndefined();
     expect(foreignKind('x', Buffer.from('hello'))).toBeUndefined();

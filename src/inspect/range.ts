@@ -1,7 +1,7 @@
-/** Ranges of keys. etcd sorts keys by their bytes. */
+/** Key ranges. etcd sorts keys bytewise. */
 import type { KeyRange } from './types.ts';
 
-/** The next key after `key` is `key` with a zero byte. */
+/** The range of a single key. Its successor is `key` followed by a zero byte. */
 export function onlyKey(key: Buffer): KeyRange {
   return { from: key, to: Buffer.concat([key, Buffer.alloc(1)]) };
 }

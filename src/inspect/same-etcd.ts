@@ -1,7 +1,7 @@
 /**
- * Finds out whether a backup belongs to a running etcd. Cluster ids are not enough, because all etcds with default settings
- * have the same id. A key without a change since the backup must be equal in both. So this compares a few keys, and first
- * the identity key, which etcd-warden writes once with a random value.
+ * Determines whether a backup belongs to a running etcd. Cluster IDs are not enough, because all clusters with default
+ * settings share one ID. A key that has not changed since the backup must be equal in both. The check therefore
+ * compares a few keys, starting with the identity key, which etcd-warden writes once with a random value.
  */
 import type { KeysClient, LiveKey } from '../etcd/keys.ts';
 import { keyText } from '../etcd/keys.ts';
@@ -17,16 +17,16 @@ export type SameEtcd =
 
 export interface SameEtcdRequest {
   readonly directory: KeyDirectory;
-  /** Revision of the backup. */
+  /** The revision of the backup. */
   readonly revision: bigint;
   readonly live: Pick<KeysClient, 'read'>;
-  /** {@link identityKey} of the cluster's configuration. */
+  /** The {@link identityKey} for the cluster's configuration. */
   readonly identity: Buffer;
   readonly signal: AbortSignal;
 }
 
 const KEYS_READ = 48;
-/** In a bucket each value costs a request. */
+/** In an object store, each value costs one request. */
 const VALUES_COMPARED = 4;
 
 export async function sameEtcd({ directory, revision, live, identity, signal }: SameEtcdRequest): Promise<SameEtcd> {
@@ -54,7 +54,7 @@ export async function sameEtcd({ directory, revision, live, identity, signal }: 
     same = true;
   }
   if (!same) return { kind: 'unknown' };
-  // Two etcds often have the same first keys. But the identity key is only deleted together with all others.
+  // Different clusters often start with the same keys. The identity key, however, is only ever deleted together with all other keys.
   if (own !== undefined && !present.has(keyText(identity))) return { kind: 'other', why: `${displayKey(identity)} is missing` };
   return { kind: 'same' };
 }

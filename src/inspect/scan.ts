@@ -1,6 +1,6 @@
 /**
- * Finds keys in a snapshot without a key index. Each question builds a temporary index of the requested keys, in one pass
- * over the file in file order, so that memory stays bounded and a compressed file is decoded only once.
+ * Finds keys in a snapshot that has no key index. Each query builds a temporary index of the requested keys in one
+ * sequential pass over the file, so that memory stays bounded and a compressed file is decoded only once.
  */
 import { WardenError } from '../errors.ts';
 import type { Scratch, ScratchFile } from '../mvcc/scratch.ts';
@@ -19,7 +19,7 @@ export interface ScanOptions {
   readonly runLength?: number | undefined;
 }
 
-/** Reads nothing before the first question. */
+/** Reads nothing until the first query. */
 export function scanDirectory(snapshot: OpenedSnapshot, options: ScanOptions): KeyDirectory {
   const { file, name } = snapshot;
   const { scratch, identities, runLength, progress } = options;
@@ -65,7 +65,7 @@ export function scanDirectory(snapshot: OpenedSnapshot, options: ScanOptions): K
       return directory.find(key, signal);
     },
     async value(entry, revision, signal) {
-      // Any index can read a value, because the revision contains its place in the file.
+      // Any index can read a value, because the revision contains its file offset.
       const [index] = indexes;
       if (index === undefined) throw new Error('the directory is closed');
       try {

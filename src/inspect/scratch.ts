@@ -3,7 +3,7 @@ import { createScratch } from '../archive/scratch.ts';
 import { WardenError } from '../errors.ts';
 import type { Scratch } from '../mvcc/scratch.ts';
 
-/** Uses the system's temporary folder if the user may not write to the configured one. */
+/** Falls back to the system's temporary directory if the configured directory is not writable. */
 export function inspectScratch(folder: string | undefined, options: { readonly encrypted: boolean }): Scratch {
   const last = createScratch(tmpdir(), options);
   if (folder === undefined) return last;

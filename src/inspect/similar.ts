@@ -1,4 +1,4 @@
-/** Suggests keys for a mistyped one. Only for snapshots with a key index, because others answer slowly. */
+/** Suggests keys for a mistyped key. Used only with a key index, because lookups are slow without one. */
 import { editDistance } from '../config/suggest.ts';
 import { prefixRange } from './range.ts';
 import { liveAt } from './state.ts';
@@ -6,13 +6,13 @@ import type { KeyDirectory } from './types.ts';
 
 const MAX_COMPARED = 1000;
 const MAX_SUGGESTIONS = 3;
-/** The time for a comparison grows with the product of the lengths. */
+/** The cost of a comparison grows with the product of the two lengths. */
 const MAX_LENGTH = 200;
 
-/** Users often forget the first slash or the prefix of Kubernetes. */
+/** Users often omit the leading slash or the Kubernetes prefix. */
 const PREFIXES = ['/', '/registry/', '/registry', '/kubernetes.io/', '/openshift.io/'] as const;
 
-/** @returns existing keys, the most similar one first */
+/** @returns existing keys, most similar first */
 export async function similarKeys(directory: KeyDirectory, key: Buffer, revision: bigint, signal: AbortSignal): Promise<Buffer[]> {
   for (const prefix of PREFIXES) {
     const candidate = Buffer.concat([Buffer.from(prefix), key]);

@@ -1,4 +1,4 @@
-/** The revisions in a snapshot, and the state of a key at one of them. */
+/** The revisions that a snapshot contains, and the state of a key at one of them. */
 import { openBolt } from '../boltdb/bolt.ts';
 import { WardenError } from '../errors.ts';
 import { readHead } from '../mvcc/head.ts';
@@ -6,10 +6,10 @@ import { newerSchema } from '../mvcc/schema.ts';
 import type { KeyEntry, KeyRevision, OpenedSnapshot } from './types.ts';
 
 export interface HeldRevisions {
-  /** The compacted revision; 1n without a compaction. */
+  /** The compact revision, or 1n if the history was never compacted. */
   readonly first: bigint;
   readonly last: bigint;
-  /** A warning if an unknown, newer etcd wrote the snapshot, so that results may be incomplete. */
+  /** A warning that results may be incomplete, because an unknown, newer etcd version wrote the snapshot. */
   readonly newer?: string | undefined;
 }
 
@@ -28,7 +28,7 @@ function heldFrom(compactRevision: bigint, revision: bigint): HeldRevisions {
 }
 
 /**
- * @param asked from `--revision`. Default: the newest revision
+ * @param asked the value of `--revision`. Default: the latest revision
  * @throws WardenError `revision-compacted`, `revision-future`
  */
 export function chooseRevision(asked: bigint | undefined, held: HeldRevisions, name: string): bigint {
@@ -39,14 +39,14 @@ export function chooseRevision(asked: bigint | undefined, held: HeldRevisions, n
   return asked;
 }
 
-/** The last change of a key up to `revision`, possibly a deletion. */
+/** The last change to a key up to `revision`, which may be a deletion. */
 export function changeAt(entry: KeyEntry, revision: bigint): KeyRevision | undefined {
   return entry.revisions.findLast(({ main }) => main <= revision);
 }
 
-/** The last change of a key that existed at `revision`. */
+/** The last change to a key, provided that the key existed at `revision`. */
 export function liveAt(entry: KeyEntry, revision: bigint): KeyRevision | undefined {
-  // `etcdutl snapshot restore --bump-revision` writes a record without a key, which clients of etcd never see.
+  // `etcdutl snapshot restore --bump-revision` writes a record without a key, which etcd clients never see.
   if (entry.key.length === 0) return undefined;
   const change = changeAt(entry, revision);
   return change === undefined || change.tombstone ? undefined : change;

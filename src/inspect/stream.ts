@@ -1,4 +1,4 @@
-/** Streams a whole snapshot. A compressed one is decoded as a stream, because reading frame by frame needs more memory. */
+/** Streams an entire snapshot. A compressed snapshot is decoded as a stream, because reading it frame by frame needs more memory. */
 import { createReadStream } from 'node:fs';
 import { decodeBytes, decodeStream } from '../archive/decode.ts';
 import { createSweeper } from '../archive/free-memory.ts';
@@ -9,7 +9,7 @@ import type { OpenedSnapshot } from './types.ts';
 
 const STEP = 2 ** 20;
 
-/** Yields the plain bytes. Each buffer is valid until the next one. */
+/** Yields the decoded bytes. Each buffer is valid until the next one is requested. */
 export async function* streamSnapshot(snapshot: OpenedSnapshot, options: OpenOptions): AsyncGenerator<Buffer, void, undefined> {
   const { file, backup } = snapshot;
   const sweep = createSweeper();
@@ -24,7 +24,7 @@ export async function* streamSnapshot(snapshot: OpenedSnapshot, options: OpenOpt
       return;
     } catch (error) {
       options.signal.throwIfAborted();
-      // For a backup, file.read continues with another copy.
+      // For a backup, file.read fails over to another copy.
       if (backup === undefined) throw error;
     }
   }
@@ -32,7 +32,7 @@ export async function* streamSnapshot(snapshot: OpenedSnapshot, options: OpenOpt
     const bytes = await file.read(at, Math.min(STEP, file.size - at), options.signal);
     yield bytes;
     sweep(STEP);
-    // Only the buffers of an uncompressed file are not shared.
+    // Only an uncompressed file returns buffers that are not shared.
     if (!file.compressed) release(bytes);
   }
 }

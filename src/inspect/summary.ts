@@ -1,4 +1,4 @@
-/** Shows which prefixes fill a database, like `du` for a disk. Memory does not depend on the number of keys. */
+/** Reports database usage by key prefix, as `du` does for a disk. Memory use does not depend on the number of keys. */
 import { displayKey } from './display/text.ts';
 import { Groups } from './groups.ts';
 import { changeAt } from './state.ts';
@@ -7,9 +7,9 @@ import type { KeyEntry } from './types.ts';
 export interface PrefixSize {
   /** Undefined for the sum of the smallest prefixes. */
   readonly prefix: Buffer | undefined;
-  /** Existing keys. */
+  /** The number of live keys. */
   readonly keys: number;
-  /** Size of these keys and their values. */
+  /** The size of the live keys and their values. */
   readonly liveBytes: number;
   /** Older changes and deletions, which the next compaction can remove. */
   readonly historyRecords: number;
@@ -23,12 +23,12 @@ export interface Summary {
 }
 
 export interface SummaryOptions {
-  /** Ignore later changes. */
+  /** Changes after this revision are ignored. */
   readonly revision: bigint;
-  /** Maximum number of separators in a prefix, not counting one at the start of the key. */
+  /** The maximum number of separators in a prefix, not counting a leading one. */
   readonly depth: number;
   readonly separator: Buffer;
-  /** For more prefixes, the smallest ones are added up. */
+  /** Beyond this number of prefixes, the smallest are merged. */
   readonly maxPrefixes?: number;
 }
 
@@ -39,14 +39,14 @@ interface Counts {
   historyBytes: number;
 }
 
-/** `/registry/pods/` for Kubernetes. */
+/** This depth yields prefixes such as `/registry/pods/` for Kubernetes. */
 export const PREFIX_DEPTH = 2;
-/** A key can have a megabyte. */
+/** Prefixes are truncated because a key can be a megabyte long. */
 const LONGEST_SHOWN = 120;
 
-/** For sentences. */
+/** Formats a prefix for use in a message. */
 export function displayPrefix(prefix: Buffer | undefined): string {
-  if (prefix === undefined) return '(many small ones)';
+  if (prefix === undefined) return '(many small prefixes)';
   if (prefix.length === 0) return '(no separator)';
   const shown = displayKey(prefix);
   return shown.length > LONGEST_SHOWN ? `${shown.slice(0, LONGEST_SHOWN)}...` : shown;
@@ -66,7 +66,7 @@ export async function summarize(entries: AsyncIterable<KeyEntry>, options: Summa
   };
 }
 
-/** The key up to its `depth`-th or last separator, like the folder of a file. */
+/** The key up to its `depth`-th or last separator, like the directory part of a file path. */
 export function prefixOf(key: Buffer, depth: number, separator: Buffer): Buffer {
   let end = 0;
   for (let level = 0, from = key.subarray(0, separator.length).equals(separator) ? separator.length : 0; level < depth; level += 1) {
@@ -82,7 +82,7 @@ function countEntry(entry: KeyEntry, revision: bigint): Counts {
   const last = changeAt(entry, revision);
   for (const change of entry.revisions) {
     if (change.main > revision) break;
-    // Each record contains the whole key and the whole value.
+    // Each record contains the full key and the full value.
     const bytes = entry.key.length + change.valueBytes;
     // See liveAt about records without a key.
     if (change === last && !change.tombstone && entry.key.length > 0) {

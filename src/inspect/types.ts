@@ -2,32 +2,32 @@ import type { OpenArchive } from '../archive/open.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
 import type { Store } from '../store/types.ts';
 
-/** A snapshot opened for reading: a backup in a store, or a plain file. */
+/** A snapshot opened for reading: a backup in a store, or a snapshot file. */
 export interface OpenedSnapshot {
-  /** The id of the backup, or the path as the user typed it. */
+  /** The backup ID, or the path as the user typed it. */
   readonly name: string;
   readonly file: OpenArchive;
-  /** The backup and its store; undefined for a plain file. */
+  /** The backup and its store are undefined for a snapshot file. */
   readonly backup: Backup | undefined;
   readonly store: Store | undefined;
   close(): Promise<void>;
 }
 
 export interface OpenSnapshotOptions {
-  /** Needed for backups. */
+  /** Required to open a backup. */
   readonly catalog?: Catalog | undefined;
   readonly stores: readonly Store[];
-  /** Private keys of age, for encrypted snapshots. */
+  /** The age private keys, for encrypted snapshots. */
   readonly identities?: readonly string[] | undefined;
   readonly signal: AbortSignal;
   /** Read only from this store. */
   readonly store?: string | undefined;
-  /** For unpacked files. Default: the system's temporary folder. */
+  /** Where unpacked files are written. Default: the system's temporary directory. */
   readonly scratchFolder?: string | undefined;
-  /** Called with a sentence for the user, for example about an unreadable copy. */
+  /** Receives notes for the user, for example about an unreadable copy. */
   readonly note?: ((sentence: string) => void) | undefined;
   readonly progress?: InspectProgress | undefined;
-  /** SHA-256 of objects with a trusted signature. Undefined: signatures are not checked. */
+  /** The SHA-256 hashes of objects with a trusted signature. If undefined, signatures are not checked. */
   readonly signedObjects?: ReadonlySet<string> | undefined;
 }
 
@@ -39,7 +39,7 @@ export type InspectProgress = (event: {
   readonly totalBytes?: number;
 }) => void;
 
-/** One change of a key. */
+/** One change to a key. */
 export interface KeyRevision {
   readonly main: bigint;
   readonly sub: bigint;
@@ -58,19 +58,22 @@ export interface KeyEntry {
 }
 
 export interface KeyRange {
-  /** First key. */
+  /** The start of the range, inclusive. */
   readonly from?: Buffer | undefined;
-  /** First key after the range. */
+  /** The end of the range, exclusive. */
   readonly to?: Buffer | undefined;
 }
 
-/** The keys of a snapshot, in the order of their bytes. */
+/** The keys of a snapshot, in byte order. */
 export interface KeyDirectory {
-  /** Announces more than one question about a range, so that a snapshot without an index is read only once. */
+  /** Announces several queries within a range, so that a snapshot without an index is read only once. */
   expect?(range: KeyRange): void;
   entries(range: KeyRange, signal: AbortSignal): AsyncIterable<KeyEntry>;
   find(key: Buffer, signal: AbortSignal): Promise<KeyEntry | undefined>;
-  /** @param revision one of `entry`. @returns a buffer that is valid until the next read */
+  /**
+   * @param revision one of the revisions of `entry`
+   * @returns a buffer that is valid until the next read
+   */
   value(entry: KeyEntry, revision: KeyRevision, signal: AbortSignal): Promise<Buffer>;
   close(): Promise<void>;
 }

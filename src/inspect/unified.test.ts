@@ -24,7 +24,7 @@ function patched(before: readonly string[], diff: readonly string[]): string[] {
 const text = fc.array(fc.constantFrom('a', 'b', 'c', 'd'), { maxLength: 20 });
 
 describe('unifiedLines', () => {
-  test('gives the new lines when applied to the old ones', () => {
+  test('yields the new lines when applied to the old lines', () => {
     fc.assert(
       fc.property(text, text, (before, after) => {
         expect(patched(before, unifiedLines(before, after))).toEqual(after);

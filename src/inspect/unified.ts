@@ -2,7 +2,7 @@
 
 const CONTEXT = 3;
 
-/** For more differences, the result shows both texts in full. Memory grows with the square: 8 MiB for 1000. */
+/** Beyond this number of edits, the result shows both texts in full. Memory grows quadratically: 8 MiB for 1000 edits. */
 const MAX_EDITS = 1000;
 
 interface Edit {
@@ -21,14 +21,17 @@ export function unifiedLines(before: readonly string[], after: readonly string[]
   return lines;
 }
 
-/** `line,count` of a hunk on the side without the `other` lines. As in diff, an empty side has the number of the line before. */
+/**
+ * Formats `line,count` of a hunk for the side without the `other` lines. As in diff, an empty side gets the number of
+ * the preceding line.
+ */
 function place(head: readonly Edit[], body: readonly Edit[], other: '-' | '+'): string {
   const count = body.filter(({ mark }) => mark !== other).length;
   const line = head.filter(({ mark }) => mark !== other).length + (count === 0 ? 0 : 1);
   return count === 1 ? String(line) : `${line},${count}`;
 }
 
-/** Start and end of each group of edits with its context. */
+/** Returns the start and end of each group of edits, including its context. */
 function hunksOf(edits: readonly Edit[]): (readonly [number, number])[] {
   const hunks: [number, number][] = [];
   for (const [at, { mark }] of edits.entries()) {

@@ -32,7 +32,7 @@ test.each<[string, Json]>([
   expect(parse(hex)).toEqual(value);
 });
 
-test('shows bytes as text, and as the tag before them says', () => {
+test('decodes byte strings as text, in the encoding that a preceding tag specifies', () => {
   expect(parse('4449455446')).toBe('IETF');
   expect(parse('d64401020304')).toBe('AQIDBA==');
   expect(parse('d74401020304')).toBe('01020304');
@@ -40,13 +40,13 @@ test('shows bytes as text, and as the tag before them says', () => {
 });
 
 test.each([
-  ['ends too early', '8301'],
+  ['is truncated', '8301'],
   ['announces more items than there are bytes', '9affffffff00'],
-  ['has bytes after its end', '0000'],
+  ['has trailing bytes', '0000'],
   ['has an indefinite length', '9f01ff'],
   ['has a number as a key', 'a10102'],
-  ['is not a number', 'f97e00'],
-  ['holds text that is no UTF-8', '41ff'],
+  ['is NaN', 'f97e00'],
+  ['contains invalid UTF-8', '41ff'],
   ['nests ten thousand levels', '81'.repeat(10_000) + '00'],
 ])('refuses CBOR that %s', (_why, hex) => {
   expect(parse(hex)).toBeUndefined();

@@ -2,10 +2,10 @@ import { isUtf8 } from 'node:buffer';
 import { MAX_DEPTH, objectOf } from './json.ts';
 import type { Json } from './types.ts';
 
-/** Tag 55799, which begins all CBOR that an API server writes. */
+/** Tag 55799, which starts all CBOR that an API server writes. */
 const SELF_DESCRIBED = Buffer.from('d9d9f7', 'hex');
 
-/** How bytes within these tags become text: RFC 8949, section 3.4.5.2. */
+/** The text encoding of byte strings within these tags (RFC 8949, section 3.4.5.2). */
 const ENCODINGS: ReadonlyMap<Json, BufferEncoding> = new Map([
   [21, 'base64url'],
   [22, 'base64'],
@@ -17,8 +17,8 @@ export function isSelfDescribed(bytes: Buffer): boolean {
 }
 
 /**
- * Parses the CBOR that an API server writes: strings are stored as bytes, and no length is indefinite.
- * Undefined for anything else, and for damaged bytes.
+ * Parses the CBOR that an API server writes: strings are stored as bytes, and no length is indefinite. Returns
+ * undefined for any other or damaged input.
  */
 export function parseCbor(bytes: Buffer): Json | undefined {
   const reader = new CborReader(bytes);
@@ -31,7 +31,7 @@ export function parseCbor(bytes: Buffer): Json | undefined {
   }
 }
 
-/** Throws a RangeError for bytes that it cannot read, as a Buffer does for reads beyond its end. */
+/** Throws a RangeError for unreadable input, as a Buffer does for an out-of-bounds read. */
 class CborReader {
   at = 0;
   readonly #bytes: Buffer;
@@ -41,7 +41,7 @@ class CborReader {
   }
 
   read(depth: number, encoding: BufferEncoding = 'utf8'): Json {
-    if (depth > MAX_DEPTH) throw new RangeError('nested too deep');
+    if (depth > MAX_DEPTH) throw new RangeError('nested too deeply');
     const first = this.#take(1).readUInt8();
     const kind = first >> 5;
     if (kind === 7) return this.#simple(first & 31);
@@ -57,38 +57,38 @@ class CborReader {
 
   #take(length: number): Buffer {
     const end = this.at + length;
-    if (end > this.#bytes.length) throw new RangeError('ends too early');
+    if (end > this.#bytes.length) throw new RangeError('unexpected end of input');
     const taken = this.#bytes.subarray(this.at, end);
     this.at = end;
     return taken;
   }
 
-  /** A number, a length or a tag. */
+  /** Reads the argument of an item: a number, a length or a tag. */
   #count(size: number): number | bigint {
     if (size < 24) return size;
     if (size === 24) return this.#take(1).readUInt8();
     if (size === 25) return this.#take(2).readUInt16BE();
     if (size === 26) return this.#take(4).readUInt32BE();
-    if (size !== 27) throw new RangeError('no definite length');
+    if (size !== 27) throw new RangeError('indefinite length');
     const count = this.#take(8).readBigUInt64BE();
     return count > Number.MAX_SAFE_INTEGER ? count : Number(count);
   }
 
   #text(length: number | bigint, encoding: BufferEncoding): string {
     const bytes = this.#take(Number(length));
-    if (encoding === 'utf8' && !isUtf8(bytes)) throw new RangeError('no UTF-8');
+    if (encoding === 'utf8' && !isUtf8(bytes)) throw new RangeError('invalid UTF-8');
     return bytes.toString(encoding);
   }
 
   #key(depth: number): string {
     const key = this.read(depth);
-    if (typeof key !== 'string') throw new RangeError('a key is no text');
+    if (typeof key !== 'string') throw new RangeError('map key is not a string');
     return key;
   }
 
-  /** Each item takes a byte at least, so a larger count would only fill the memory. */
+  /** Each item takes at least one byte, so a larger count is invalid and would only exhaust memory. */
   #items(count: number | bigint): { length: number } {
-    if (count > this.#bytes.length - this.at) throw new RangeError('ends too early');
+    if (count > this.#bytes.length - this.at) throw new RangeError('unexpected end of input');
     return { length: Number(count) };
   }
 
@@ -103,12 +103,12 @@ class CborReader {
           : value === 27
             ? this.#take(8).readDoubleBE()
             : Number.NaN;
-    if (!Number.isFinite(number)) throw new RangeError('no value of JSON');
+    if (!Number.isFinite(number)) throw new RangeError('not a JSON value');
     return number;
   }
 }
 
-/** The 16 bits are a sign, 5 of exponent and 10 of fraction. Node 22 has no function for them. */
+/** Decodes a 16-bit float: 1 sign bit, 5 exponent bits and 10 fraction bits. Node 22 has no built-in function for it. */
 function halfFloat(bits: number): number {
   const exponent = (bits >> 10) & 31;
   const fraction = bits & 1023;

@@ -14,8 +14,8 @@ function token(alg: string, key: KeyObject): string {
   return [...parts, signature.toString('base64url')].join('.');
 }
 
-describe('tokens of service accounts', () => {
-  test('fit to the private or the public key that signed them', () => {
+describe('service account tokens', () => {
+  test('match the private or public key that signed them', () => {
     const files = [
       rsa.privateKey.export({ type: 'pkcs1', format: 'pem' }),
       rsa.publicKey.export({ type: 'spki', format: 'pem' }),
@@ -25,12 +25,12 @@ describe('tokens of service accounts', () => {
     expect(isSignedBy(token('ES256', ec.privateKey), [rsa.publicKey, ec.publicKey])).toBe(true);
   });
 
-  test('do not fit to other keys', () => {
+  test('do not match other keys', () => {
     expect(isSignedBy(token('RS256', other.privateKey), [rsa.publicKey])).toBe(false);
     expect(isSignedBy(token('ES256', ec.privateKey), [rsa.publicKey])).toBe(false);
   });
 
-  test.each(['', 'x.y.z', 'bm90IGpzb24.e30.AAAA'])('that are none prove nothing: %j', (text) => {
+  test.each(['', 'x.y.z', 'bm90IGpzb24.e30.AAAA'])('prove nothing if they are malformed: %j', (text) => {
     expect(isSignedBy(text, [rsa.publicKey])).toBeUndefined();
   });
 });

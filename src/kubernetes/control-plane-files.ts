@@ -1,16 +1,19 @@
-/** Compares files of a control plane with the data of its cluster: another CA or another key would reject all nodes and tokens. */
+/** Checks control plane files against the cluster's data: with a different CA or key, all nodes and tokens would be rejected. */
 import { createPublicKey, type KeyObject, verify, X509Certificate } from 'node:crypto';
 
 const PEM = /-----BEGIN ([A-Z0-9 ]+)-----[^-]+-----END \1-----/g;
 
-/** While a CA is replaced, both sides can have several. @returns undefined if one side has none */
+/**
+ * During a CA rotation, both sides can have several CAs.
+ * @returns undefined if either side has no CA
+ */
 export function sharesAuthority(stored: string, published: string): boolean | undefined {
   const [own, known] = [stored, published].map(authoritiesIn);
   if (own!.size === 0 || known!.size === 0) return undefined;
   return [...own!].some((key) => known!.has(key));
 }
 
-/** A renewed CA can keep its key, and then accepts the same certificates. */
+/** Identifies CAs by public key, because a renewed CA that keeps its key accepts the same certificates. */
 function authoritiesIn(text: string): ReadonlySet<string> {
   const keys = blocksOf(text).flatMap((pem) => {
     const certificate = tried(() => new X509Certificate(pem));
@@ -24,7 +27,7 @@ export function publicKeysIn(text: string): KeyObject[] {
   return blocksOf(text).flatMap((pem) => tried(() => createPublicKey(pem)) ?? []);
 }
 
-/** @returns undefined if the token has another form than those of service accounts */
+/** @returns undefined if the token does not have the format of a service account token */
 export function isSignedBy(token: string, keys: readonly KeyObject[]): boolean | undefined {
   const [header = '', payload = '', signature = ''] = token.trim().split('.');
   const { alg } = Object(tried(() => JSON.parse(Buffer.from(header, 'base64url').toString()) as unknown)) as { alg?: unknown };
@@ -41,7 +44,7 @@ function blocksOf(text: string): string[] {
   return [...text.matchAll(PEM)].map(([block]) => block);
 }
 
-/** Files and data are from outside, and a damaged block proves nothing. */
+/** Ignores parse errors: the files and data are external input, and a damaged block proves nothing. */
 function tried<Result>(read: () => Result): Result | undefined {
   try {
     return read();

@@ -7,7 +7,7 @@ import type { Json, StoredObject } from './types.ts';
 const METADATA = encode([1, 'web'], [3, 'shop']);
 const metadata = { name: 'web', namespace: 'shop' };
 
-/** Fields have the numbers of Kubernetes' .proto files. */
+/** Field numbers come from the Kubernetes .proto files. */
 function inProtobuf(apiVersion: string, kind: string, message: Buffer): Buffer {
   const type = encode([1, apiVersion], [2, kind]);
   return Buffer.concat([Buffer.from('k8s\0'), encode([1, type], [2, message], [3, ''], [4, ''])]);
@@ -15,7 +15,7 @@ function inProtobuf(apiVersion: string, kind: string, message: Buffer): Buffer {
 
 function objectIn(value: Buffer): StoredObject {
   const stored = decodeStored(value);
-  if (stored === undefined || stored.sealed !== undefined) throw new Error('no object');
+  if (stored === undefined || stored.sealed !== undefined) throw new Error('the value is not an object');
   return stored;
 }
 
@@ -26,7 +26,7 @@ function dataOf(apiVersion: string, kind: string, ...fields: readonly Field[]): 
   return data;
 }
 
-test('an object says which one it is', () => {
+test('a decoded object has its apiVersion, kind, namespace and name', () => {
   expect(objectIn(inProtobuf('v1', 'ConfigMap', encode([1, METADATA], [2, encode([1, 'color'], [2, 'red'])])))).toEqual({
     apiVersion: 'v1',
     kind: 'ConfigMap',
@@ -37,7 +37,7 @@ test('an object says which one it is', () => {
   });
 });
 
-test('structs that Go embeds have their fields in the struct around them', () => {
+test('the fields of embedded Go structs are inlined in the enclosing struct', () => {
   const secretKey = encode([1, encode([1, 'passwords'])], [2, 'admin']);
   const container = encode([1, 'app'], [7, encode([1, 'PASSWORD'], [3, encode([4, secretKey])])]);
   const volume = encode([1, 'tmp'], [2, encode([2, encode([1, 'Memory'])])]);
@@ -50,7 +50,7 @@ test('structs that Go embeds have their fields in the struct around them', () =>
 });
 
 test('absent, empty and zero fields look as in the API', () => {
-  // Go writes fields that are no pointers, and no empty lists.
+  // Go writes all non-pointer fields, but no empty lists.
   const spec = encode([1, 0n], [2, encode()], [3, encode([1, encode([8, ''])], [2, encode()])]);
   expect(dataOf('apps/v1', 'Deployment', [2, spec], [3, encode([1, 0n], [2, 0n])])).toEqual({
     apiVersion: 'apps/v1',
@@ -62,7 +62,7 @@ test('absent, empty and zero fields look as in the API', () => {
   expect(dataOf('rbac.authorization.k8s.io/v1', 'Role')).toHaveProperty('rules', null);
 });
 
-test('secrets have their bytes in base64, and their keys in order', () => {
+test('Secret data is base64-encoded and sorted by key', () => {
   const entries = ['b', 'a', '__proto__', 'empty'].map(
     (key) => [2, encode([1, key], [2, key === 'empty' ? '' : Buffer.from([0, 255])])] as const,
   );
@@ -159,7 +159,7 @@ test('events have empty times, and lists have their items', () => {
   });
 });
 
-test('schemas of custom resources have their short forms', () => {
+test('custom resource schemas use their short forms', () => {
   const text = encode([5, 'string']);
   const schema = encode(
     [5, 'object'],
@@ -201,7 +201,7 @@ test('fields of newer releases are shown by number, with their bytes', () => {
   expect(data).toHaveProperty('spec.#901', encode([901, 1n]).toString('base64'));
 });
 
-test('of kinds that are not part of Kubernetes, the metadata is known', () => {
+test('the metadata of kinds that are not part of Kubernetes is decoded', () => {
   const route = encode([1, METADATA], [2, encode([1, 'shop.example.com'])]);
   expect(objectIn(inProtobuf('route.openshift.io/v1', 'Route', route))).toMatchObject({
     kind: 'Route',
@@ -264,11 +264,11 @@ test.each([
   'k8s\0',
   '{"apiVersion":"v1","kind":""}',
   `{"kind":"A","apiVersion":"b","c":${'['.repeat(100_000)}`,
-])('a value of another program is no object (%#)', (text) => {
+])('a value from another application is not an object (%#)', (text) => {
   expect(decodeStored(Buffer.from(text))).toBeUndefined();
 });
 
-test('a value that was cut off shows the rest, and says where it is damaged', () => {
+test('a truncated value yields the intact fields, and reports where it is damaged', () => {
   const value = inProtobuf(
     'v1',
     'ConfigMap',
@@ -281,7 +281,7 @@ test('a value that was cut off shows the rest, and says where it is damaged', ()
   });
 });
 
-test('no damage stops the decoder or takes long', () => {
+test('damaged input neither crashes nor stalls the decoder', () => {
   const schemas = Array.from({ length: 2000 }).reduce<Buffer>((inner) => encode([28, inner]), encode([5, 'string']));
   const version = encode([4, encode([1, schemas])]);
   expect(

@@ -7,10 +7,10 @@ import { isObject, parseJson } from './json.ts';
 import { MessageReader } from './message-reader.ts';
 import type { Json, JsonObject, Stored, StoredObject } from './types.ts';
 
-/** Provider, version and name of the key. A colon ends each, and the ciphertext follows. */
+/** Matches the provider, version and key name. Each is followed by a colon, and then comes the ciphertext. */
 const SEALED_BY = /^k8s:enc:([\w.-]+:[\w.-]+:[^:]*):/;
 const PROTOBUF = Buffer.from('k8s\0');
-/** What stands before a message. */
+/** The length of the magic prefix before a protobuf message. */
 export const MAGIC_LENGTH = PROTOBUF.length;
 
 export function isProtobuf(value: Buffer): boolean {
@@ -18,8 +18,9 @@ export function isProtobuf(value: Buffer): boolean {
 }
 
 /**
- * The object that an API server stored under a key; undefined if another program wrote the value. Damage is no error:
- * `StoredObject.unknown` names the damaged parts of an object in protobuf, and other damaged values are undefined.
+ * Decodes the object that an API server stored under a key. Returns undefined if another application wrote the value.
+ * Damage is not an error: `StoredObject.unknown` names the damaged parts of a protobuf object, and other damaged values
+ * yield undefined.
  */
 export function decodeStored(value: Buffer): Stored | undefined {
   if (isSealed(value)) return { sealed: SEALED_BY.exec(value.toString('latin1', 0, 512))?.[1] ?? 'an unknown provider' };
@@ -41,7 +42,7 @@ function protobufObject(bytes: Buffer): StoredObject | undefined {
   return { apiVersion, kind, ...placeOf(data), encoding: 'protobuf', data: typed, unknown: [...reader.unknown] };
 }
 
-/** Fields of bytes by their number. A value that was cut off gives what there is. */
+/** Returns the length-delimited fields by number. A truncated value yields the bytes that are present. */
 function partsOf(bytes: Buffer = Buffer.alloc(0)): ReadonlyMap<number, Buffer> {
   const parts = new Map<number, Buffer>();
   try {

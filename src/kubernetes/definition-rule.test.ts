@@ -13,7 +13,7 @@ function converted(spec: JsonObject): unknown {
   return draft.data['spec'];
 }
 
-test('what the versions of a stored definition have in common goes to each of them', () => {
+test('the shared settings of a stored CRD are copied to each version', () => {
   const versions = ['v1', 'v2'].map((name) => ({ name, served: true, storage: name === 'v1' }));
   const column = { name: 'Percent', type: 'number' };
   expect(
@@ -43,7 +43,7 @@ test('what the versions of a stored definition have in common goes to each of th
   });
 });
 
-test('schemas that differ stay with their versions, and a definition without any gets one that allows everything', () => {
+test('per-version schemas are kept, and a CRD without a schema gets one that allows everything', () => {
   const version = { name: 'v1', served: true, storage: true };
   expect(converted({ names, versions: [{ ...version, schema }] })).toEqual({ names, versions: [{ ...version, schema }] });
   const open = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };

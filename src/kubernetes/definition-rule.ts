@@ -8,12 +8,12 @@ const ANY_OBJECT: JsonObject = { openAPIV3Schema: { type: 'object', 'x-kubernete
 export function definition(draft: Draft): void {
   if (draft.get('apiVersion') !== OLD) return;
   if (draft.get('spec', 'preserveUnknownFields') === true)
-    draft.comment('this definition kept unknown fields of its objects; v1 keeps only those that its schema allows');
+    draft.comment('this definition preserved unknown fields in its objects; v1 keeps only the fields that the schema allows');
   draft.change(['apiVersion'], () => 'apiextensions.k8s.io/v1');
   draft.change(['spec'], (spec) => (isObject(spec) ? converted(spec) : spec));
 }
 
-/** What all versions have in common stands beside them in v1beta1, and in each of them in v1. */
+/** Settings shared by all versions are top-level fields in v1beta1, and are repeated in each version in v1. */
 function converted(old: JsonObject): JsonObject {
   const { version, versions, validation, subresources, additionalPrinterColumns, selectableFields, ...more } = old;
   const { conversion, preserveUnknownFields: _, ...spec } = more;

@@ -1,47 +1,47 @@
 import table from './fields.json' with { type: 'json' };
 
-/** A message of protobuf, with what JSON makes of it. */
+/** A protobuf message, and how it maps to JSON. */
 export interface Message {
   readonly name: string;
-  /** In the order of the API. */
+  /** The fields in API order. */
   readonly fields: readonly Field[];
-  /** Positions in `fields`, by number. */
+  /** Maps field numbers to positions in `fields`. */
   readonly positions: ReadonlyMap<number, number>;
 }
 
 export interface Field {
-  /** Empty if JSON has the content in place of the message around it. */
+  /** Empty if JSON inlines the content in place of the enclosing message. */
   readonly name: string;
   readonly type: 'string' | 'bool' | 'int' | 'double' | 'bytes' | 'message';
-  /** Only of messages. Of a map: a MAP_ENTRY. */
+  /** Defined only for message fields. For a map, it returns a MAP_ENTRY message. */
   readonly message: () => Message | undefined;
   readonly form: 'one' | 'list' | 'map';
-  /** Absent differs from zero. */
+  /** Whether an absent value differs from the zero value. */
   readonly nullable: boolean;
   /** JSON shows the field even if it is absent or zero. */
   readonly always: boolean;
 }
 
-/** As tools/kubernetes/fields.ts writes them: `name=number:type`, `[]` or `{}`, `*` if nullable, and `!` if always shown. */
+/** The field syntax that tools/kubernetes/fields.ts writes: `name=number:type`, `[]` or `{}`, `*` if nullable, and `!` if always shown. */
 const FIELD = /^([^=:[{*!]*)(?:=(\d+))?(?::([\w./]+))?(\[\]|\{\})?(\*)?(!)?$/;
 const SCALARS = new Set(['string', 'bool', 'int', 'double', 'bytes']);
 const FORMS = new Map([
   ['[]', 'list'],
   ['{}', 'map'],
 ] as const);
-/** The packages whose messages others name without a package. */
+/** The packages whose messages are referenced without a package name. */
 const SHARED = ['meta', 'v1'];
 /** The name of the messages that hold a key and a value of a map. */
 export const MAP_ENTRY = 'map entry';
 
-/** Lines of messages by API version. */
+/** Message definitions by API version, one line per message. */
 const FIELDS: Readonly<Record<string, readonly string[]>> = table;
 const lines = new Map<string, ReadonlyMap<string, string>>();
 const messages = new Map<string, Message>();
-/** All kinds begin with their metadata. */
+/** Every kind starts with its metadata. */
 const UNKNOWN_KIND = parseMessage('meta', 'Unknown metadata:ObjectMeta!');
 
-/** Of a kind that the table lacks, only the metadata is known. */
+/** For a kind that is not in the table, only the metadata is known. */
 export function messageOfKind(apiVersion: string, kind: string): Message {
   // The only message that Kubernetes writes without a kind.
   if (kind === '') return findMessage('meta', 'WatchEvent') ?? UNKNOWN_KIND;
@@ -96,7 +96,7 @@ function referredMessage(home: string, type: string): Message | undefined {
   return findMessage(dot < 0 ? home : type.slice(0, dot), type.slice(dot + 1));
 }
 
-/** Some messages hold themselves, and most are never needed. */
+/** Evaluation is lazy because some messages are recursive, and most are never needed. */
 function onFirstUse<T>(make: () => T): () => T {
   let made: { value: T } | undefined;
   return () => (made ??= { value: make() }).value;

@@ -1,10 +1,10 @@
 import { isUtf8 } from 'node:buffer';
 import type { Json, JsonObject } from './types.ts';
 
-/** Objects nest at most this deep: deeper ones are no work of Kubernetes, and would exhaust the stack of each function that walks them. */
+/** The maximum nesting depth. Deeper objects do not come from Kubernetes, and would overflow the stack of any function that walks them. */
 export const MAX_DEPTH = 300;
 
-/** Parses JSON with exact integers. Undefined if the text is damaged or nests too deep. */
+/** Parses JSON with exact integers. Returns undefined if the text is invalid or nested too deeply. */
 export function parseJson(bytes: Buffer): Json | undefined {
   if (!isUtf8(bytes) || nestsTooDeep(bytes)) return undefined;
   const text = bytes.toString();

@@ -1,9 +1,9 @@
 import type { Json, JsonObject } from './types.ts';
 
-/** Name in a path for all elements of a list. */
+/** The path segment that matches all elements of a list. */
 export const EACH = '*';
 
-/** The object while it becomes a manifest. What was decoded stays as it is. */
+/** An object that is being converted to a Kubernetes manifest. The decoded data is never mutated. */
 export class Draft {
   #data: JsonObject;
   readonly #comments: string[] = [];
@@ -39,17 +39,20 @@ export class Draft {
     this.change(path, (value) => (typeof value === 'object' && value !== null && Object.keys(value).length === 0 ? undefined : value));
   }
 
-  /** Changes a value that exists. The new one can be `undefined`, which removes it. */
+  /** Changes an existing value. Returning `undefined` removes it. */
   change(path: readonly string[], change: (value: Json) => Json | undefined): void {
     this.#data = changed(this.#data, path, change) as JsonObject;
   }
 
-  /** Templates of pods and claims have an empty time of their creation. */
+  /** Pod and PVC templates have a null creationTimestamp. */
   removeEmptyTimes(): void {
     this.#data = walk(this.#data, (name, value, parent) => !(parent === 'metadata' && name === 'creationTimestamp' && value === null));
   }
 
-  /** Removes damaged parts, and fields whose name is only a number (`#42`). @returns the values of the latter, by path */
+  /**
+   * Removes damaged parts, and fields known only by number (`#42`).
+   * @returns the values of the numbered fields, by path
+   */
   removeUnknown(): ReadonlyMap<string, Json> {
     const removed = new Map<string, Json>();
     this.#data = walk(this.#data, (name, value, _parent, path) => {

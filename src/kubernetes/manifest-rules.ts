@@ -1,6 +1,6 @@
 /**
- * What a new object of some kinds must not have: fields that the API server would refuse, and fields that name things which
- * may be gone or belong to others.
+ * Per-kind rules for fields that a new object must not have: fields that the API server would reject, and references to
+ * resources that may no longer exist or may now belong to another object.
  */
 import { definition } from './definition-rule.ts';
 import { type Draft, EACH, isObject, listOf, textOf } from './manifest-draft.ts';
@@ -8,12 +8,12 @@ import type { Json, StoredObject } from './types.ts';
 
 type Rule = (draft: Draft) => void;
 
-/** By group and kind. */
+/** The rules by API group and kind. */
 const RULES: Readonly<Record<string, readonly Rule[]>> = {
   '/Service': [service],
   '/Pod': [pod, tokenVolumes],
   '/Namespace': [(draft) => void draft.remove('spec', 'finalizers'), (draft) => draft.removeEmpty('spec')],
-  '/Node': [(draft) => draft.comment('the kubelet of a running node makes this object itself')],
+  '/Node': [(draft) => draft.comment('the kubelet of a running node creates this object automatically')],
   '/ServiceAccount': [serviceAccount],
   '/Secret': [tokenSecret],
   '/PersistentVolume': [persistentVolume],
@@ -30,29 +30,29 @@ export function rulesFor({ apiVersion, kind }: Pick<StoredObject, 'apiVersion' |
   return RULES[`${group}/${kind}`] ?? [];
 }
 
-/** Another Service may have the address by now. Without one, the API server chooses. */
+/** Another Service may have the IP address by now. If the address is omitted, the API server assigns one. */
 function service(draft: Draft): void {
   const address = draft.get('spec', 'clusterIP');
   if (typeof address !== 'string' || address === '' || address === 'None') return;
   draft.remove('spec', 'clusterIP');
   draft.remove('spec', 'clusterIPs');
-  draft.comment(`the address ${address} was left out, because another Service may have it; to ask for it, add spec.clusterIP`);
+  draft.comment(`the cluster IP ${address} was omitted because another Service may have it; to request it, add spec.clusterIP`);
 }
 
 function pod(draft: Draft): void {
   if (draft.get('metadata', 'annotations', 'kubernetes.io/config.mirror') !== undefined)
-    draft.comment('the kubelet makes this pod itself, from a file on its node; do not apply it');
+    draft.comment('the kubelet creates this pod automatically from a file on its node; do not apply it');
   const node = draft.remove('spec', 'nodeName');
-  if (typeof node === 'string') draft.comment(`the node ${node} was left out, so that the scheduler chooses one`);
+  if (typeof node === 'string') draft.comment(`the node ${node} was omitted so that the scheduler chooses a node`);
   if (draft.remove('spec', 'ephemeralContainers') !== undefined)
-    draft.comment('ephemeral containers were left out, because a new pod must not have any');
-  // The API server computes these from the classes of the pod, and refuses other values.
+    draft.comment('ephemeral containers were omitted because a new pod must not have any');
+  // The API server computes these fields from the pod's PriorityClass and RuntimeClass, and rejects other values.
   for (const name of ['priority', 'preemptionPolicy', 'overhead']) draft.remove('spec', name);
 }
 
 const TOKEN_PATH = '/var/run/secrets/kubernetes.io/serviceaccount';
 
-/** The API server adds a volume with the token of the service account. An old one can name a Secret that is gone. */
+/** The API server adds a volume with the service account token. An old volume may refer to a Secret that no longer exists. */
 function tokenVolumes(draft: Draft): void {
   const account = draft.get('spec', 'serviceAccountName');
   const generated = new Set(
@@ -78,7 +78,7 @@ function tokenVolumes(draft: Draft): void {
   draft.removeEmpty('spec', 'volumes');
 }
 
-/** Names as `default-token-x7k2p`. */
+/** Matches names such as `default-token-x7k2p`. */
 function isGenerated(name: Json | undefined, account: Json | undefined, kind: string): boolean {
   return typeof name === 'string' && typeof account === 'string' && name.startsWith(`${account}-${kind}-`) && /-[a-z0-9]{5}$/.test(name);
 }
@@ -89,16 +89,16 @@ function serviceAccount(draft: Draft): void {
   if (!listOf(draft.get('secrets')).some(isOld)) return;
   draft.change(['secrets'], (secrets) => listOf(secrets).filter((each) => !isOld(each)));
   draft.removeEmpty('secrets');
-  draft.comment('names of generated token Secrets were left out');
+  draft.comment('the names of generated token Secrets were omitted');
 }
 
-/** A token is valid only for the UID of its service account. The control plane deletes a Secret with another UID. */
+/** A token is valid only for the UID of its service account. The control plane deletes a Secret with a different UID. */
 function tokenSecret(draft: Draft): void {
   if (draft.get('type') !== 'kubernetes.io/service-account-token') return;
   draft.remove('metadata', 'annotations', 'kubernetes.io/service-account.uid');
   for (const name of ['token', 'ca.crt', 'namespace']) draft.remove('data', name);
   draft.removeEmpty('data');
-  draft.comment('the old token was left out; Kubernetes writes a new one into this Secret');
+  draft.comment('the old token was omitted; Kubernetes writes a new one into this Secret');
 }
 
 function persistentVolume(draft: Draft): void {
@@ -107,9 +107,7 @@ function persistentVolume(draft: Draft): void {
   if (!isObject(claim)) return;
   draft.remove('spec', 'claimRef', 'uid');
   draft.remove('spec', 'claimRef', 'resourceVersion');
-  draft.comment(
-    `the volume is reserved for the claim ${textOf(claim['namespace'])}/${textOf(claim['name'])}; the old UID of the claim was left out`,
-  );
+  draft.comment(`the volume is reserved for the PVC ${textOf(claim['namespace'])}/${textOf(claim['name'])}; the PVC's old UID was omitted`);
 }
 
 const SET_FOR_CLAIMS = [
@@ -120,12 +118,14 @@ const SET_FOR_CLAIMS = [
   'volume.beta.kubernetes.io/storage-provisioner',
 ];
 
-/** The name of the volume stays: without it, an application could start with an empty volume while its data still exists. */
+/** The volume name is kept: without it, an application could start with an empty volume while its data still exists. */
 function persistentVolumeClaim(draft: Draft): void {
   for (const name of SET_FOR_CLAIMS) draft.remove('metadata', 'annotations', name);
   const volume = draft.get('spec', 'volumeName');
   if (typeof volume !== 'string' || volume === '') return;
-  draft.comment(`the claim waits for its old volume ${volume}; if the volume is gone, remove spec.volumeName to get a new, empty one`);
+  draft.comment(
+    `the PVC waits for its old volume ${volume}; if the volume no longer exists, remove spec.volumeName to get a new, empty one`,
+  );
   draft.comment('if the volume exists and is Released, remove spec.claimRef.uid from it');
 }
 
@@ -134,10 +134,10 @@ const JOB_LABELS = ['controller-uid', 'batch.kubernetes.io/controller-uid', 'job
 function job(draft: Draft): void {
   const conditions = listOf(draft.get('status', 'conditions'));
   if (conditions.some((each) => isObject(each) && each['status'] === 'True' && (each['type'] === 'Complete' || each['type'] === 'Failed')))
-    draft.comment('this job had ended; if you apply it, it runs again');
+    draft.comment('this job had finished; if you apply it, it runs again');
   draft.remove('metadata', 'annotations', 'batch.kubernetes.io/job-tracking');
   if (draft.get('spec', 'manualSelector') === true) return;
-  // The API server makes the selector and these labels from the new UID, and refuses old ones.
+  // The API server generates the selector and these labels from the new UID, and rejects the old values.
   draft.remove('spec', 'selector');
   for (const label of JOB_LABELS) {
     draft.remove('metadata', 'labels', label);
@@ -146,7 +146,7 @@ function job(draft: Draft): void {
   draft.removeEmpty('spec', 'template', 'metadata', 'labels');
 }
 
-/** Version 1 has parts of the status in annotations. */
+/** autoscaling/v1 stores parts of the status in annotations. */
 function autoscaler(draft: Draft): void {
   for (const name of ['conditions', 'current-metrics']) draft.remove('metadata', 'annotations', `autoscaling.alpha.kubernetes.io/${name}`);
 }

@@ -31,7 +31,7 @@ describe('a manifest', () => {
     status: { replicas: 2 },
   });
 
-  test('has nothing that the API server sets, and names missing owners', () => {
+  test('omits the fields that the API server sets, and names the omitted owners', () => {
     const manifest = made(object);
     expect(manifest.data).toEqual({
       apiVersion: 'apps/v1',
@@ -39,24 +39,24 @@ describe('a manifest', () => {
       metadata: { name: 'web', namespace: 'shop' },
       spec: { replicas: 2, template: { metadata: { labels: { a: 'b' } } } },
     });
-    expect(manifest.comments).toEqual(['owner references were left out, because they name the old UID of App shop']);
+    expect(manifest.comments).toEqual(['owner references were omitted because they refer to the old UID of App shop']);
   });
 
-  test('has everything if it is wanted as stored', () => expect(manifestOf(object, { asStored: true }).data).toBe(object.data));
+  test('keeps all fields if it is requested as stored', () => expect(manifestOf(object, { asStored: true }).data).toBe(object.data));
 
-  test('shows fields of a newer Kubernetes as comments, because kubectl refuses them', () => {
+  test('shows fields from a newer Kubernetes version as comments, because kubectl rejects them', () => {
     const newer = stored('v1', 'ConfigMap', { data: { a: 'b' }, '#9': 'AAE=', unknown: ['#9'] });
     expect(made(newer).data).not.toHaveProperty('#9');
-    expect(comments(newer)).toContain('#9, whose bytes are in base64 AAE=');
+    expect(comments(newer)).toContain('#9, with the base64-encoded bytes AAE=');
     expect(toYaml([manifestOf(newer, { asStored: true })])).toMatch(/^# .*#9\n'#9': AAE=\n/);
   });
 
-  test('of OpenShift says that its fields are unknown, and what to do', () => {
+  test('of an OpenShift kind reports that its fields are unknown, and what to do', () => {
     const route = stored('route.openshift.io/v1', 'Route', { '#2': 'AAE=', unknown: ['#2'] });
-    expect(comments(route)).toContain('write the object back as it is, with --put --kubernetes');
+    expect(comments(route)).toContain('write the object back unchanged with --put --kubernetes');
   });
 
-  test('several are separate documents', () => {
+  test('is a separate YAML document for each object', () => {
     const one = stored('v1', 'ConfigMap');
     expect(toYaml([made(one), made(one)]).split('---\n')).toHaveLength(2);
   });
@@ -76,7 +76,7 @@ describe('a version that is no longer served', () => {
     expect(manifestOf(object, { asStored: true }).data).toBe(object.data);
   });
 
-  test('is also a rule for the newer kind', () => {
+  test('is also subject to the rules for the newer version', () => {
     const annotations = { 'deployment.kubernetes.io/revision': '3' };
     expect(made(stored('extensions/v1beta1', 'Deployment', { metadata: { annotations }, spec: { rollbackTo: {} } })).data).toEqual({
       apiVersion: 'apps/v1',
@@ -102,13 +102,13 @@ describe('a version that is no longer served', () => {
     });
   });
 
-  test('an empty selector of a PodDisruptionBudget goes on to select no pods', () => {
+  test('an empty PodDisruptionBudget selector still selects no pods', () => {
     expect(made(stored('policy/v1beta1', 'PodDisruptionBudget', { spec: { selector: {}, minAvailable: 1 } })).data['spec']).toEqual({
       minAvailable: 1,
     });
   });
 
-  test('stays where the fields differ, and a comment names the version that is needed', () => {
+  test('is kept if the fields differ, and a comment names the required version', () => {
     const old = stored('autoscaling/v2beta1', 'HorizontalPodAutoscaler');
     expect(made(old).data['apiVersion']).toBe('autoscaling/v2beta1');
     expect(comments(old)).toContain('rewrite the object as autoscaling/v2');
@@ -116,8 +116,8 @@ describe('a version that is no longer served', () => {
   });
 });
 
-describe('what another object may have, or the API server would refuse', () => {
-  test('Service: the address, unless it has none', () => {
+describe('fields that may belong to another object, or that the API server would reject', () => {
+  test('a Service loses its cluster IP, unless it is headless', () => {
     const service = stored('v1', 'Service', { spec: { clusterIP: '10.0.0.7', clusterIPs: ['10.0.0.7'], type: 'ClusterIP' } });
     expect(made(service).data['spec']).toEqual({ type: 'ClusterIP' });
     expect(comments(service)).toContain('10.0.0.7');
@@ -127,7 +127,7 @@ describe('what another object may have, or the API server would refuse', () => {
     expect(made(stored('serving.knative.dev/v1', 'Service', { spec: { clusterIP: '1' } })).data['spec']).toEqual({ clusterIP: '1' });
   });
 
-  test('Pod: its node, its token, and what the API server computes', () => {
+  test('a Pod loses its node, its token and the fields that the API server computes', () => {
     const token = { name: 'kube-api-access-x7k2p', mountPath: '/var/run/secrets/kubernetes.io/serviceaccount' };
     const pod = stored('v1', 'Pod', {
       spec: {
@@ -153,7 +153,7 @@ describe('what another object may have, or the API server would refuse', () => {
     expect(comments(pod)).toContain('n1');
   });
 
-  test('Job: selector and labels with its old UID, unless they were made by hand', () => {
+  test('a Job loses the selector and labels with its old UID, unless they were set manually', () => {
     const labels = { 'controller-uid': 'u', 'batch.kubernetes.io/controller-uid': 'u', 'job-name': 'web', app: 'x' };
     const spec = { selector: { matchLabels: { 'controller-uid': 'u' } }, template: { metadata: { labels } } };
     const job = stored('batch/v1', 'Job', { spec, status: { conditions: [{ type: 'Complete', status: 'True' }] } });
@@ -165,7 +165,7 @@ describe('what another object may have, or the API server would refuse', () => {
     });
   });
 
-  test('volumes and claims: UIDs, but not the way to the old data', () => {
+  test('PVs and PVCs lose their UIDs, but keep the reference to the old data', () => {
     const volume = stored('v1', 'PersistentVolume', {
       spec: { claimRef: { namespace: 'shop', name: 'data', uid: 'u', resourceVersion: '1' } },
     });
@@ -177,7 +177,7 @@ describe('what another object may have, or the API server would refuse', () => {
     expect(comments(claim)).toContain('remove spec.volumeName to get a new, empty one');
   });
 
-  test('accounts, tokens and namespaces: what the control plane makes anew', () => {
+  test('service accounts, tokens and namespaces lose what the control plane recreates', () => {
     const account = stored('v1', 'ServiceAccount', { secrets: [{ name: 'web-token-x7k2p' }, { name: 'mine' }] });
     expect(made(account).data['secrets']).toEqual([{ name: 'mine' }]);
     const token = stored('v1', 'Secret', {

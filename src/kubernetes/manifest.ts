@@ -1,4 +1,4 @@
-/** Turns a stored object into a manifest that `kubectl apply` takes in a cluster where the object does not exist. */
+/** Converts a stored object to a manifest that `kubectl apply` accepts in a cluster where the object does not exist. */
 import { Draft, isObject, textOf } from './manifest-draft.ts';
 import { rulesFor } from './manifest-rules.ts';
 import { toServedVersion } from './served-version.ts';
@@ -7,11 +7,11 @@ import { yamlComment, yamlOf } from './yaml.ts';
 
 export interface Manifest {
   readonly data: JsonObject;
-  /** One sentence each, for the person who applies the manifest. */
+  /** One sentence each, for the operator who applies the manifest. */
   readonly comments: readonly string[];
 }
 
-/** The API server sets these fields, and refuses or ignores them in a new object. */
+/** The API server sets these fields, and rejects or ignores them in a new object. */
 const SET_BY_SERVER = [
   'uid',
   'resourceVersion',
@@ -23,14 +23,14 @@ const SET_BY_SERVER = [
   'deletionGracePeriodSeconds',
 ] as const;
 
-/** Orders for a deletion that has begun. They would wait for the next one. */
+/** These finalizers control a deletion in progress. If kept, they would affect the next deletion. */
 const FINALIZERS_OF_DELETION: ReadonlySet<Json> = new Set(['foregroundDeletion', 'orphan']);
 
 export function manifestOf(object: StoredObject, { asStored }: { readonly asStored: boolean }): Manifest {
   const draft = new Draft(object.data);
   if (asStored) {
     if (object.unknown.length > 0)
-      draft.comment(`fields of a newer Kubernetes are shown as the base64 of their bytes: ${object.unknown.join(', ')}`);
+      draft.comment(`fields from a newer Kubernetes version are shown as base64-encoded bytes: ${object.unknown.join(', ')}`);
     return draft;
   }
   if (draft.get('metadata', 'deletionTimestamp') !== undefined) draft.comment('the object was being deleted');
@@ -38,20 +38,18 @@ export function manifestOf(object: StoredObject, { asStored }: { readonly asStor
   draft.change(['metadata', 'finalizers'], (value) =>
     Array.isArray(value) ? (value as Json[]).filter((each) => !FINALIZERS_OF_DELETION.has(each)) : value,
   );
-  // kubectl writes this copy of the manifest anew.
+  // kubectl rewrites this copy of the manifest.
   draft.remove('metadata', 'annotations', 'kubectl.kubernetes.io/last-applied-configuration');
   const owners = draft.remove('metadata', 'ownerReferences');
   if (Array.isArray(owners) && owners.length > 0)
-    draft.comment(`owner references were left out, because they name the old UID of ${(owners as Json[]).map(ownerText).join(', ')}`);
+    draft.comment(`owner references were omitted because they refer to the old UID of ${(owners as Json[]).map(ownerText).join(', ')}`);
   toServedVersion(draft);
   for (const rule of rulesFor({ apiVersion: textOf(draft.get('apiVersion')), kind: object.kind })) rule(draft);
   draft.remove('status');
   draft.removeEmptyTimes();
   if (object.unknown.length > 0) {
     if (/\.openshift\.io\//.test(object.apiVersion))
-      draft.comment(
-        'etcd-warden does not know the fields of this kind of OpenShift; write the object back as it is, with --put --kubernetes',
-      );
+      draft.comment('etcd-warden does not know the fields of this OpenShift kind; write the object back unchanged with --put --kubernetes');
     leaveOutUnknown(draft, object.unknown);
   }
   draft.removeEmpty('metadata', 'annotations');
@@ -60,7 +58,7 @@ export function manifestOf(object: StoredObject, { asStored }: { readonly asStor
   return draft;
 }
 
-/** Several objects are separate documents. */
+/** Each object becomes a separate YAML document. */
 export function toYaml(manifests: readonly Manifest[]): string {
   return manifests.map(({ data, comments }) => `${comments.map((each) => `${yamlComment(each)}\n`).join('')}${yamlOf(data)}`).join('---\n');
 }
@@ -69,10 +67,10 @@ function ownerText(owner: Json): string {
   return isObject(owner) ? `${textOf(owner['kind'])} ${textOf(owner['name'])}` : 'an unknown owner';
 }
 
-/** kubectl refuses fields that its API server does not know. */
+/** kubectl rejects fields that its API server does not know. */
 function leaveOutUnknown(draft: Draft, unknown: readonly string[]): void {
   for (const [path, value] of draft.removeUnknown())
-    draft.comment(`a field of a newer Kubernetes was left out: ${path}, whose bytes are in base64 ${textOf(value)}`);
+    draft.comment(`a field from a newer Kubernetes version was omitted: ${path}, with the base64-encoded bytes ${textOf(value)}`);
   const damaged = unknown.filter((path) => !/#\d+$/.test(path));
   if (damaged.length > 0) draft.comment(`these fields are damaged in the database: ${damaged.join(', ')}`);
 }

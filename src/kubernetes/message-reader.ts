@@ -8,24 +8,24 @@ import type { Json } from './types.ts';
 const FIXED64 = 1;
 const WIRES = { string: BYTES, bool: VARINT, int: VARINT, double: FIXED64, bytes: BYTES, message: BYTES } as const;
 const ZEROS = { string: '', bool: false, int: 0, double: 0, bytes: '', message: null } as const;
-/** A value could consist of damaged messages only, and errors are slow. */
+/** A value could consist entirely of damaged messages, and throwing errors is slow. */
 const MAX_DAMAGES = 100;
 
 type Entries = Map<string, Json>;
 
-/** Turns messages into JSON as Kubernetes does. One reader serves one object. */
+/** Converts protobuf messages to JSON as Kubernetes does. Use one reader per object. */
 export class MessageReader {
-  /** As `StoredObject.unknown`. */
+  /** See `StoredObject.unknown`. */
   readonly unknown = new Set<string>();
   readonly #path: string[] = [];
   readonly #empty = new Map<Message, Json | undefined>();
   #damages = 0;
 
-  /** Undefined if JSON cannot show the content: the caller then keeps the bytes. */
+  /** Returns undefined if JSON cannot represent the content. The caller then keeps the bytes. */
   read(message: Message, bytes: Buffer): Json | undefined {
     if (this.#path.length > MAX_DEPTH || this.#damages > MAX_DAMAGES) return undefined;
     if (bytes.length > 0) return this.#read(message, bytes);
-    // An empty message takes two bytes: as separate objects, a value full of them would fill the memory.
+    // An empty message takes only two bytes, so a value full of them would exhaust memory if each were a separate object.
     if (!this.#empty.has(message)) this.#empty.set(message, Object.freeze(this.#read(message, bytes)));
     return this.#empty.get(message);
   }
@@ -56,7 +56,7 @@ export class MessageReader {
     return this.#show(message, values, unknown);
   }
 
-  /** Undefined if the field cannot hold this value. */
+  /** Returns undefined if the field cannot hold this value. */
   #valueOf(field: Field, cursor: Cursor, tag: number): Value {
     const start = cursor.at;
     if ((tag & 7) !== WIRES[field.type]) return skipValue(cursor, tag) as undefined;
@@ -95,7 +95,7 @@ export class MessageReader {
     return data;
   }
 
-  /** Undefined if JSON leaves out the field. */
+  /** Returns undefined if JSON omits the field. */
   #jsonOf({ type, form, nullable, always }: Field, value: Value | Entries): Json | undefined {
     if (value instanceof Map) return objectOf([...value].sort(([one], [other]) => (one < other ? -1 : 1)));
     // Kubernetes writes all fields that are not nullable. If one is absent, the release that wrote the object did not have it.

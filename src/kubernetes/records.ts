@@ -3,13 +3,16 @@ import { BYTES, readBytes, readFields, skipValue } from '../mvcc/protobuf.ts';
 /** One field of a message. */
 export interface FieldRecord {
   readonly number: number;
-  /** With its tag. */
+  /** The entire field, including its tag. */
   readonly whole: Buffer;
-  /** Undefined for a number. */
+  /** Undefined for a numeric field. */
   readonly content: Buffer | undefined;
 }
 
-/** Splits a message without decoding it, as views. @throws WardenError `not-etcd` for a damaged one */
+/**
+ * Splits a message into views of its fields, without decoding them.
+ * @throws WardenError `not-etcd` for a damaged message
+ */
 export function recordsIn(bytes: Buffer | undefined): FieldRecord[] {
   const found: FieldRecord[] = [];
   let start = 0;

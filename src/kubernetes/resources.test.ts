@@ -34,7 +34,7 @@ describe('the names of kinds', () => {
     },
   );
 
-  test('a misspelled kind leads to the nearest one', () => {
+  test('a misspelled kind yields the most similar name', () => {
     expect(nearestResource('deploymnet', RESOURCES)).toBe('deployment');
     expect(nearestResource('Config_Mapps.v1', RESOURCES)).toBe('configmaps');
     expect(nearestResource('/app/settings', RESOURCES)).toBeUndefined();
@@ -76,7 +76,7 @@ describe('custom resources', () => {
     ]);
   });
 
-  test('may share a name with a kind of Kubernetes, which comes first as in kubectl', () => {
+  test('may share a name with a built-in kind, which comes first as in kubectl', () => {
     const all = [...RESOURCES, ...customResources([services])];
     expect(find('service', all)).toEqual(['services.', 'services.serving.knative.dev']);
     expect(find('services.serving', all)).toEqual(['services.serving.knative.dev']);
@@ -84,7 +84,7 @@ describe('custom resources', () => {
     expect(find('services.v1', all)).toEqual(['services.']);
   });
 
-  test('a full name comes before a short one', () => {
+  test('a full name takes precedence over a short name', () => {
     const pods = customResources([definition('example.com', { plural: 'pools', kind: 'Pool', shortNames: ['pods'] })]);
     expect(find('pods', [...pods, ...RESOURCES])).toEqual(['pods.']);
   });
@@ -95,7 +95,7 @@ describe('custom resources', () => {
   });
 });
 
-describe('the keys of objects', () => {
+describe('object keys', () => {
   test.each([
     ['deployment', 'shop', 'web', '/registry/deployments/shop/web'],
     ['service', 'shop', 'web', '/registry/services/specs/shop/web'],
@@ -105,20 +105,20 @@ describe('the keys of objects', () => {
     ['clusterrole', '', 'system:node', '/registry/clusterroles/system:node'],
     ['psp', '', 'restricted', '/registry/podsecuritypolicy/restricted'],
     ['crd', '', 'a.example.com', '/registry/apiextensions.k8s.io/customresourcedefinitions/a.example.com'],
-  ])('%s %s/%s has one, and is found by it', (kind, namespace, name, key) => {
+  ])('%s %s/%s maps to its key and back', (kind, namespace, name, key) => {
     const resource = findResources(kind, RESOURCES)[0]!;
     expect(keyOf(resource, namespace, name).toString()).toBe(key);
     expect(resourceOfKey(Buffer.from(key), RESOURCES)).toEqual({ resource, namespace, name });
   });
 
-  test('begin with the kind and the namespace', () => {
+  test('start with the kind and the namespace', () => {
     const [pods, nodes] = ['pods', 'nodes'].map((kind) => findResources(kind, RESOURCES)[0]!) as [Resource, Resource];
     expect(prefixOf(pods).toString()).toBe('/registry/pods/');
     expect(prefixOf(pods, 'shop').toString()).toBe('/registry/pods/shop/');
     expect(prefixOf(nodes, 'shop').toString()).toBe('/registry/minions/');
   });
 
-  test.each(['kubernetes.io', '/kubernetes.io', '/kubernetes.io/'])('may begin with another prefix: %s', (registry) => {
+  test.each(['kubernetes.io', '/kubernetes.io', '/kubernetes.io/'])('may start with a custom prefix: %s', (registry) => {
     const [secrets] = findResources('secrets', RESOURCES);
     const key = keyOf(secrets!, 'shop', 'tls', registry);
     expect(key.toString()).toBe('/kubernetes.io/secrets/shop/tls');

@@ -2,21 +2,21 @@ import { closest } from '../config/suggest.ts';
 import { type Row, TABLE } from './resources-table.ts';
 import type { Json, JsonObject, Resource, StoredObject } from './types.ts';
 
-/** Where an API server stores its objects, unless its flag `--etcd-prefix` names another place. */
+/** The prefix under which an API server stores its objects, unless `--etcd-prefix` overrides it. */
 export const REGISTRY = '/registry';
 
-/** The same in OpenShift. */
+/** The prefix of Kubernetes objects in OpenShift. */
 export const OPENSHIFT_KUBERNETES = '/kubernetes.io';
-/** Where OpenShift's own API server stores its objects. */
+/** The prefix under which the OpenShift API server stores its objects. */
 export const OPENSHIFT = '/openshift.io';
 
-/** The release that wrote the table does not have it. */
+/** Kinds that are missing from the Kubernetes release that the table was generated from. */
 const OTHER_RELEASES: readonly Row[] = [
-  // Until 1.24.
+  // Served up to Kubernetes 1.24.
   ['policy', 'v1beta1', 'PodSecurityPolicy', 'podsecuritypolicies', ['psp'], false, 'podsecuritypolicy'],
 ];
 
-/** From openshift/origin, test/extended/etcd/etcd_storage_path.go. Its other kinds are custom resources. */
+/** From openshift/origin, test/extended/etcd/etcd_storage_path.go. OpenShift's other kinds are custom resources. */
 const OF_OPENSHIFT: readonly Row[] = [
   ['route.openshift.io', 'v1', 'Route', 'routes', [], true],
   ['apps.openshift.io', 'v1', 'DeploymentConfig', 'deploymentconfigs', ['dc'], true],
@@ -75,8 +75,8 @@ function definedBy(spec: JsonObject): Resource[] {
 }
 
 /**
- * The kinds with a name as kubectl takes it: `deployments`, `Deployment`, `deploy`, `deployments.apps` or `deployments.v1.apps`.
- * Several if the name is ambiguous, the one that kubectl would choose first.
+ * Finds kinds by any name that kubectl accepts: `deployments`, `Deployment`, `deploy`, `deployments.apps` or
+ * `deployments.v1.apps`. An ambiguous name yields several kinds, with kubectl's choice first.
  */
 export function findResources(text: string, all: readonly Resource[]): Resource[] {
   const [, name = '', suffix = ''] = /^([^.]*)\.?(.*?)\.?$/.exec(text.trim().toLowerCase()) ?? [];
@@ -88,7 +88,7 @@ export function findResources(text: string, all: readonly Resource[]): Resource[
   return found.filter(({ path }, index) => found.findIndex((each) => each.path === path) === index);
 }
 
-/** As kubectl does it, the beginning of a group is enough. All versions of an object are stored under one key. */
+/** As in kubectl, a prefix of the group name is enough. All versions of an object are stored under one key. */
 function ofGroup(suffix: string, all: readonly Resource[]): readonly Resource[] {
   if (suffix === '') return all;
   const [, version, group = ''] = /^(v\d+(?:(?:alpha|beta)\d+)?)(?:\.(.*))?$/.exec(suffix) ?? [];
@@ -101,7 +101,7 @@ function ofGroup(suffix: string, all: readonly Resource[]): readonly Resource[] 
   return start === '' ? [] : all.filter((each) => each.group.startsWith(start));
 }
 
-/** The most similar name of a kind; undefined if none is similar. */
+/** Returns the most similar kind name, or undefined if none is similar. */
 export function nearestResource(text: string, all: readonly Resource[]): string | undefined {
   return closest(
     text.trim().replace(/\..*/, ''),
@@ -109,18 +109,18 @@ export function nearestResource(text: string, all: readonly Resource[]): string 
   );
 }
 
-/** The key of one object. `namespace` does not matter for objects of the whole cluster. */
+/** The key of one object. `namespace` is ignored for cluster-scoped objects. */
 export function keyOf(resource: Resource, namespace: string, name: string, registry = resource.registry): Buffer {
   return Buffer.concat([prefixOf(resource, namespace, registry), Buffer.from(name)]);
 }
 
-/** What the keys of all objects of a kind begin with, or of those in one namespace. */
+/** The key prefix of all objects of a kind, optionally limited to one namespace. */
 export function prefixOf(resource: Resource, namespace = '', registry = resource.registry): Buffer {
   const { path, namespaced } = resource;
   return Buffer.from(`${rootOf(registry ?? REGISTRY)}${path}/${namespaced && namespace !== '' ? `${namespace}/` : ''}`);
 }
 
-/** Which object a key belongs to; undefined if it is none of these kinds. */
+/** Identifies the object that a key belongs to. Returns undefined if the key matches none of these kinds. */
 export function resourceOfKey(
   key: Buffer,
   all: readonly Resource[],
@@ -140,7 +140,7 @@ export function resourceOfKey(
   return undefined;
 }
 
-/** As above, below any of the usual places. */
+/** Like {@link resourceOfKey}, under any of the default prefixes. */
 export function resourceOfUsualKey(key: Buffer): ReturnType<typeof resourceOfKey> {
   return (
     resourceOfKey(key, RESOURCES) ??
@@ -150,16 +150,16 @@ export function resourceOfUsualKey(key: Buffer): ReturnType<typeof resourceOfKey
 }
 
 export interface ObjectPlace {
-  /** As `kubectl api-resources -o name` prints it: `configmaps`, `deployments.apps`. */
+  /** The resource name as `kubectl api-resources -o name` prints it: `configmaps`, `deployments.apps`. */
   readonly kind: string;
-  /** Empty for objects of the whole cluster. */
+  /** Empty for cluster-scoped objects. */
   readonly namespace: string;
 }
 
 /**
- * Where an object belongs, from its key alone: deleted and encrypted objects have nothing else. Custom resources have the group and the
- * plural of their kind in the key.
- * @param registry default: any of the usual places
+ * Derives the kind and namespace of an object from its key alone, because deleted and encrypted objects offer nothing
+ * else. The key of a custom resource contains its group and plural name.
+ * @param registry the API server's prefix. Default: any of the default prefixes
  */
 export function placeOfKey(key: Buffer, registry?: string): ObjectPlace | undefined {
   const found = registry === undefined ? resourceOfUsualKey(key) : resourceOfKey(key, RESOURCES, registry);
@@ -177,18 +177,18 @@ export function placeOfKey(key: Buffer, registry?: string): ObjectPlace | undefi
 
 const indexes = new WeakMap<readonly Resource[], ReadonlyMap<string, Resource>>();
 
-/** Kept for the next of many keys. */
+/** The index is cached, because it is used for many keys. */
 function pathsOf(all: readonly Resource[]): ReadonlyMap<string, Resource> {
   let index = indexes.get(all);
   if (index === undefined) {
-    // The first of several with the same path counts.
+    // If several resources share a path, the first wins.
     index = new Map(all.toReversed().map((resource) => [resource.path, resource]));
     indexes.set(all, index);
   }
   return index;
 }
 
-/** The API server takes `registry` and `/registry/` for the same place. */
+/** The API server treats `registry` and `/registry/` as the same prefix. */
 function rootOf(registry: string): string {
   const name = registry.replaceAll(/^\/+|\/+$/g, '');
   return name === '' ? '/' : `/${name}/`;

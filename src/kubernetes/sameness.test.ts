@@ -5,7 +5,7 @@ import { comparable, contentOf } from './sameness.ts';
 interface Node {
   readonly manager?: string;
   readonly ready?: string;
-  /** Seconds. */
+  /** The heartbeat time in seconds. */
   readonly heartbeat?: number;
   readonly label?: string;
   readonly applied?: string;
@@ -40,9 +40,9 @@ describe.each([
   const before = comparable(encoded({}));
 
   test.each([
-    ['who manages the fields', { manager: 'another' }],
+    ['the field managers', { manager: 'another' }],
     ['a time in the status', { heartbeat: 5 }],
-    ['what kubectl notes', { applied: '2' }],
+    ['the last-applied-configuration annotation', { applied: '2' }],
   ])('changed nothing if it only changed %s', (_field, after) => expect(comparable(encoded(after))).toEqual(before));
 
   test.each([
@@ -52,7 +52,7 @@ describe.each([
   ])('counts if it changed %s', (_field, after) => expect(comparable(encoded(after))).not.toEqual(before));
 });
 
-test('the order of fields does not matter, because JSON and CBOR differ in it', () => {
+test('field order does not matter, because JSON and CBOR order fields differently', () => {
   const one = { apiVersion: 'example.com/v1', kind: 'Node', spec: { a: 1, b: ['2026-11-22T10:00:00Z'] } };
   const other = { spec: { b: ['2026-11-22T10:00:00Z'], a: 1 }, kind: 'Node', apiVersion: 'example.com/v1' };
   expect(comparable(Buffer.from(JSON.stringify(other)))).toBe(comparable(Buffer.from(JSON.stringify(one))));
@@ -65,7 +65,7 @@ test('other values are compared as they are', () => {
     expect(comparable(Buffer.from(value, 'latin1'))).toEqual(Buffer.from(value, 'latin1'));
 });
 
-test('the content of an object has no fields that every write changes', () => {
+test('the content of an object excludes the fields that change on every write', () => {
   const data = { metadata: { name: 'a', resourceVersion: '1', annotations: { [LAST_APPLIED]: '{}' } } };
   expect(contentOf({ data })).toEqual({ metadata: { name: 'a' } });
 });

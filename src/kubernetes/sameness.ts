@@ -1,6 +1,7 @@
 /**
- * Finds out whether a write changed an object. The API server never writes an object that stayed the same. What remains are writes that
- * only change who manages which field, and those of programs that only note in the status when they last looked.
+ * Determines whether a write changed an object. The API server never writes an unchanged object. The remaining no-op
+ * writes only change managedFields, or come from controllers that only record the time of their last check in the
+ * status.
  */
 import { WardenError } from '../errors.ts';
 import { decodeStored, isProtobuf, MAGIC_LENGTH } from './decode.ts';
@@ -11,7 +12,7 @@ import { contentsOf, recordsIn } from './records.ts';
 import type { Json, JsonObject, StoredObject } from './types.ts';
 import { MANAGED_FIELDS, RAW } from './writer.ts';
 
-/** Fields of the metadata that every write changes, with their numbers. */
+/** The metadata fields that change on every write, with their protobuf field numbers. */
 const BOOKKEEPING: ReadonlyMap<string, number> = new Map([
   ['managedFields', MANAGED_FIELDS],
   ['resourceVersion', 6],
@@ -21,7 +22,7 @@ const ANNOTATIONS = 12;
 /** kubectl writes this copy of the manifest. */
 const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
 
-/** What users mean by the object: without the fields that every write changes. */
+/** The meaningful content of an object, without the fields that change on every write. */
 export function contentOf({ data }: Pick<StoredObject, 'data'>): JsonObject {
   const draft = new Draft(data);
   for (const name of BOOKKEEPING.keys()) draft.remove('metadata', name);
@@ -30,7 +31,7 @@ export function contentOf({ data }: Pick<StoredObject, 'data'>): JsonObject {
   return draft.data;
 }
 
-/** Equal for two values of a key if the write between them changed nothing. */
+/** Returns a form that is equal for two values of a key if the write between them changed nothing. */
 export function comparable(value: Buffer): Buffer | string {
   if (isProtobuf(value)) return ofMessage(value.subarray(MAGIC_LENGTH)) ?? value;
   const stored = decodeStored(value);
@@ -70,7 +71,7 @@ function metadataParts(metadata: Buffer | undefined): Buffer[] {
 
 const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/;
 
-/** JSON and CBOR have the fields of custom resources in different orders. */
+/** Sorts fields, because JSON and CBOR order the fields of custom resources differently. */
 function sorted(value: Json, timeless = false): unknown {
   if (typeof value === 'string') return timeless && TIME.test(value) ? 0 : value;
   if (typeof value === 'bigint') return String(value);

@@ -8,7 +8,7 @@ const SAMPLES = join(import.meta.dirname, '../../../shared/kubernetes-samples');
 
 test('every sample of a stored object equals its JSON', ({ skip }) => {
   if (!existsSync(SAMPLES)) {
-    process.stderr.write('skipped: the samples of Kubernetes objects are not in ../shared/kubernetes-samples\n');
+    process.stderr.write('skipped: the Kubernetes object samples are not in ../shared/kubernetes-samples\n');
     skip('the samples are missing');
   }
   const names = readdirSync(SAMPLES).filter((name) => name.endsWith('.pb'));

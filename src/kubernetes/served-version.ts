@@ -1,13 +1,17 @@
 /**
- * API servers keep an object in the version in which it was written last, also for years after they stopped to serve that version. Here
- * it gets the served one. Source: the Deprecated API Migration Guide (kubernetes.io/docs/reference/using-api/deprecation-guide).
+ * API servers keep an object in the version in which it was last written, even years after they stop serving that
+ * version. This module converts such an object to the served version. Source: the Deprecated API Migration Guide
+ * (kubernetes.io/docs/reference/using-api/deprecation-guide).
  */
 import { type Draft, EACH, isObject, listOf, textOf } from './manifest-draft.ts';
 import type { Json, JsonObject } from './types.ts';
 
 type Row = readonly [from: string, kinds: string, to: string, since: string];
 
-/** The fields are the same, or a rule below changes them. `since`: the first Kubernetes that serves the new version. */
+/**
+ * Versions whose fields are the same, or that a rule below converts. `since` is the first Kubernetes release that
+ * serves the new version.
+ */
 const SERVED: readonly Row[] = [
   ['extensions/v1beta1 apps/v1beta1 apps/v1beta2', 'Deployment DaemonSet ReplicaSet StatefulSet ControllerRevision', 'apps/v1', '1.9'],
   ['extensions/v1beta1', 'NetworkPolicy', 'networking.k8s.io/v1', '1.8'],
@@ -47,7 +51,7 @@ const SERVED: readonly Row[] = [
   ['flowcontrol.apiserver.k8s.io/v1beta3', 'PriorityLevelConfiguration', 'flowcontrol.apiserver.k8s.io/v1', '1.29'],
 ];
 
-/** The fields differ, so a person must rewrite the object. */
+/** Versions whose fields differ, so an operator must rewrite the object. */
 const OTHER_FIELDS: readonly Row[] = [
   ['autoscaling/v2beta1', 'HorizontalPodAutoscaler', 'autoscaling/v2', '1.23'],
   ['discovery.k8s.io/v1beta1', 'EndpointSlice', 'discovery.k8s.io/v1', '1.21'],
@@ -64,7 +68,7 @@ const FIELDS: Readonly<Record<string, (draft: Draft) => void>> = {
   Deployment: (draft) => void draft.remove('spec', 'rollbackTo'),
   DaemonSet: (draft) => void draft.remove('spec', 'templateGeneration'),
   Ingress: ingress,
-  // Before v1, an empty selector selected no pods. In v1 it selects all, and a missing one none.
+  // Before v1, an empty selector selected no pods. In v1 it selects all pods, and a missing selector selects none.
   PodDisruptionBudget: (draft) => draft.removeEmpty('spec', 'selector'),
   MutatingWebhookConfiguration: webhooks,
   ValidatingWebhookConfiguration: webhooks,
@@ -79,12 +83,12 @@ export function toServedVersion(draft: Draft): void {
     const [, , to, since] = served;
     draft.change(['apiVersion'], () => to);
     FIELDS[kind]?.(draft);
-    draft.comment(`stored as ${version}, which newer releases of Kubernetes refuse; ${to} needs Kubernetes ${since} or later`);
+    draft.comment(`stored as ${version}, which newer Kubernetes releases reject; ${to} needs Kubernetes ${since} or later`);
   }
   const other = OTHER_FIELDS.find(isMeant);
   if (other !== undefined)
     draft.comment(
-      `newer releases of Kubernetes refuse ${version}: rewrite the object as ${other[2]}, whose fields differ (Kubernetes ${other[3]} or later)`,
+      `newer Kubernetes releases reject ${version}: rewrite the object as ${other[2]}, whose fields differ (Kubernetes ${other[3]} or later)`,
     );
   if (kind === 'PodSecurityPolicy') draft.comment('Kubernetes 1.25 and later have no PodSecurityPolicy; use Pod Security Admission');
 }
@@ -111,5 +115,5 @@ function ingressBackend(backend: Json | undefined): JsonObject {
 function webhooks(draft: Draft): void {
   const isRefused = (each: Json): boolean => isObject(each) && !['None', 'NoneOnDryRun'].includes(textOf(each['sideEffects']));
   if (listOf(draft.get('webhooks')).some(isRefused))
-    draft.comment('set sideEffects of each webhook to None or NoneOnDryRun, as v1 demands');
+    draft.comment('set sideEffects of each webhook to None or NoneOnDryRun, as v1 requires');
 }

@@ -1,4 +1,4 @@
-/** Types of Kubernetes whose JSON does not have the form of their message. The functions do what `MarshalJSON` does in Kubernetes. */
+/** Kubernetes types whose JSON form differs from their protobuf message. The functions mirror `MarshalJSON` in Kubernetes. */
 import { isSelfDescribed, parseCbor } from './cbor.ts';
 import { MAP_ENTRY } from './fields.ts';
 import { parseJson } from './json.ts';
@@ -7,14 +7,14 @@ import type { Json } from './types.ts';
 /** What a field holds before it becomes JSON. */
 export type Value = Json | Buffer | undefined;
 
-/** Year 1 and year 9999: the zero of Go, and the last year that RFC 3339 can write. */
+/** Years 1 and 9999: Go's zero time, and the last year that RFC 3339 can represent. */
 const [ZERO_TIME, LAST_TIME] = [-62_135_596_800, 253_402_300_799];
 const CBOR_MAPS = 0xa0;
 
-/** Gets the fields in the order of the table. Undefined means that JSON cannot show them. */
+/** Receives the fields in table order. Returns undefined if JSON cannot represent them. */
 type Form = (first: Value, second: Value, third: Value) => Json | undefined;
 
-/** By the name of the message. */
+/** The special forms by message name. */
 export const SPECIAL_FORMS: ReadonlyMap<string, Form> = new Map<string, Form>(
   Object.entries({
     [MAP_ENTRY]: (key = '', value = '') => [jsonOf(key)!, jsonOf(value)!],
@@ -50,6 +50,6 @@ function quantityText(text: string): string {
 
 function rawJson(raw: Value): Json | undefined {
   if (!Buffer.isBuffer(raw) || raw.length === 0) return null;
-  // The maps of FieldsV1 have no mark of CBOR before them, and no JSON begins with such a byte.
+  // FieldsV1 maps have no self-described CBOR tag, but no JSON starts with such a byte.
   return isSelfDescribed(raw) || (raw[0] ?? 0) >= CBOR_MAPS ? parseCbor(raw) : parseJson(raw);
 }

@@ -1,4 +1,4 @@
-/** JSON data as the API of Kubernetes has it. Integers beyond 2^53 are bigints. */
+/** JSON data as in the Kubernetes API. Integers beyond 2^53 are bigints. */
 export type Json = null | boolean | number | bigint | string | readonly Json[] | JsonObject;
 
 export interface JsonObject {
@@ -12,27 +12,27 @@ export interface StoredObject {
   readonly sealed?: undefined;
   readonly apiVersion: string;
   readonly kind: string;
-  /** Empty for objects of the whole cluster. */
+  /** Empty for cluster-scoped objects. */
   readonly namespace: string;
   readonly name: string;
   readonly encoding: 'protobuf' | 'json' | 'cbor';
-  /** With apiVersion and kind, fields in the order of the API. */
+  /** The object, including apiVersion and kind, with its fields in API order. */
   readonly data: JsonObject;
   /**
-   * Fields that the table of fields does not know, because a newer release of Kubernetes wrote them:
-   * the path and number of each, such as `spec.template.#42`. `data` has them under `#42`, as base64.
-   * `#damaged` holds the rest of a message after damaged bytes.
+   * The fields that are not in the field table because a newer Kubernetes release wrote them. Each entry has the path
+   * and number, such as `spec.template.#42`. `data` holds such a field under `#42`, as base64. `#damaged` holds the
+   * rest of a message after damaged bytes.
    */
   readonly unknown: readonly string[];
 }
 
-/** The API server encrypted the value. */
+/** A value that the API server encrypted at rest. */
 export interface SealedValue {
-  /** Provider, version and key, such as `aescbc:v1:key1`. */
+  /** The provider, version and key name, such as `aescbc:v1:key1`. */
   readonly sealed: string;
 }
 
-/** One kind of objects, as the discovery of an API server names it. */
+/** A resource type, as API discovery describes it. */
 export interface Resource {
   /** Empty for the core group. */
   readonly group: string;
@@ -43,8 +43,8 @@ export interface Resource {
   readonly singular: string;
   readonly shortNames: readonly string[];
   readonly namespaced: boolean;
-  /** Below `/registry/`, without slashes at the ends, such as `services/specs`. */
+  /** The storage path under `/registry/`, without leading or trailing slashes, such as `services/specs`. */
   readonly path: string;
-  /** What the API server has instead of `/registry`. */
+  /** The API server's prefix, if it is not `/registry`. */
   readonly registry?: string;
 }

@@ -17,7 +17,7 @@ function inJson(entries: readonly { readonly manager: string; readonly time: str
   return Buffer.from(JSON.stringify({ apiVersion: 'shop.example.com/v1', kind: 'Discount', metadata }));
 }
 
-/** As an API server writes it: texts are bytes. */
+/** Encodes CBOR as an API server does, with strings as bytes. */
 function cbor(value: unknown): Buffer {
   const head = (kind: number, length: number): Buffer =>
     length < 24 ? Buffer.of((kind << 5) | length) : Buffer.of((kind << 5) | 24, length);
@@ -47,7 +47,7 @@ describe('the probable writer is the manager with the newest entry', () => {
   ])('in %s', (_, encoded) => {
     expect(writerOf(encoded(MANAGERS))).toBe('web-operator');
     expect(writerOf(encoded([]))).toBeUndefined();
-    // Entries have whole seconds. The API server sorts them by time.
+    // Entry times have a resolution of one second. The API server sorts entries by time.
     const same = MANAGERS.map(({ manager }) => ({ manager, time: MANAGERS[0].time }));
     expect(writerOf(encoded(same))).toBe('kubelet');
   });
@@ -55,7 +55,7 @@ describe('the probable writer is the manager with the newest entry', () => {
   test.each([
     ['an encrypted value', 'k8s:enc:aescbc:v1:one:xyz'],
     ['a damaged object', 'k8s\0\xff\xff'],
-    ['another value', 'hello'],
-    ['an empty one', ''],
-  ])('%s has none', (_, value) => expect(writerOf(Buffer.from(value, 'latin1'))).toBeUndefined());
+    ['a value that is not an object', 'hello'],
+    ['an empty value', ''],
+  ])('%s has no writer', (_, value) => expect(writerOf(Buffer.from(value, 'latin1'))).toBeUndefined());
 });

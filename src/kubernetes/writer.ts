@@ -4,14 +4,15 @@ import { decodeStored, isProtobuf, MAGIC_LENGTH } from './decode.ts';
 import { isObject, listOf, textOf } from './manifest-draft.ts';
 import { contentsOf, recordsIn } from './records.ts';
 
-/** Numbers of fields: `runtime.Unknown.raw`, the metadata of all kinds, and `ObjectMeta.managedFields`. */
+/** The field numbers of `runtime.Unknown.raw`, the metadata of every kind, and `ObjectMeta.managedFields`. */
 export const [RAW, METADATA, MANAGED_FIELDS] = [2, 1, 17] as const;
-/** Of an entry, and the seconds of its time. */
+/** The field numbers of a managedFields entry's manager and time, and of the seconds within that time. */
 const [MANAGER, TIME, SECONDS] = [1, 4, 1];
 
 /**
- * The manager with the newest entry in `metadata.managedFields`: the program that probably wrote the object last. Entries have
- * whole seconds, and the API server sorts those of updates by their time, so the last of several newest ones counts.
+ * Returns the manager with the newest entry in `metadata.managedFields`: the client that probably wrote the object
+ * last. Entry times have a resolution of one second, and the API server sorts update entries by time, so the last entry
+ * wins a tie.
  * @returns undefined for an encrypted value, and for an object without managers
  */
 export function writerOf(value: Buffer): string | undefined {
@@ -21,7 +22,7 @@ export function writerOf(value: Buffer): string | undefined {
   return newest?.manager;
 }
 
-/** Reads only the managers: the names of the fields that they manage can be most of the object. */
+/** Reads only the managers, because the lists of managed fields can make up most of the object. */
 function entriesOfMessage(bytes: Buffer): readonly { readonly manager: string; readonly time: bigint }[] {
   try {
     const [metadata] = contentsOf(contentsOf(bytes, RAW)[0], METADATA);
@@ -35,12 +36,12 @@ function entriesOfMessage(bytes: Buffer): readonly { readonly manager: string; r
   }
 }
 
-/** @param record with its tag, which has one byte here */
+/** @param record the field including its tag, which is one byte here */
 function numberIn(record: Buffer | undefined): bigint {
   return record === undefined || (record[0]! & 7) !== VARINT ? 0n : readInt64({ bytes: record, at: 1, what: 'a time' });
 }
 
-/** JSON and CBOR. Times in UTC sort like texts. */
+/** Reads JSON and CBOR values. UTC times can be compared as strings. */
 function entriesOfText(value: Buffer): readonly { readonly manager: string; readonly time: string }[] {
   const stored = decodeStored(value);
   const metadata = stored?.sealed === undefined ? stored?.data['metadata'] : undefined;

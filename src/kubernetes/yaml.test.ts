@@ -10,7 +10,7 @@ import { yamlComment, yamlOf } from './yaml.ts';
 const SAMPLES = join(import.meta.dirname, '../../../shared/kubernetes-samples');
 
 describe('YAML for kubectl', () => {
-  test.skipIf(!existsSync(SAMPLES))(`is the same as in the samples of Kubernetes, if they are in ${SAMPLES}`, () => {
+  test.skipIf(!existsSync(SAMPLES))(`matches the Kubernetes samples, if they are in ${SAMPLES}`, () => {
     const names = readdirSync(SAMPLES).filter((name) => name.endsWith('.json'));
     expect(names.length).toBeGreaterThan(100);
     for (const name of names) {
@@ -37,7 +37,7 @@ describe('YAML for kubectl', () => {
     '.5',
     '.inf',
     '-1',
-  ])('keeps the text %j a text', (text) => expect(yamlOf({ a: text, [text]: 1 })).toContain(`a: ${JSON.stringify(text)}\n`));
+  ])('quotes %j so that it stays a string', (text) => expect(yamlOf({ a: text, [text]: 1 })).toContain(`a: ${JSON.stringify(text)}\n`));
 
   test.each(['10.0.0.1', '1.25-alpine', '100m', '128Mi', 'nginx:1.25', '::1', 'a'])('writes %j without quotes', (text) =>
     expect(yamlOf({ a: text })).toBe(`a: ${text}\n`),
@@ -45,10 +45,10 @@ describe('YAML for kubectl', () => {
 
   test('keeps all digits of large numbers', () => expect(yamlOf({ a: 9223372036854775807n, b: 1 })).toBe('a: 9223372036854775807\nb: 1\n'));
 
-  test('sorts names as kubectl does', () =>
+  test('sorts keys as kubectl does', () =>
     expect(yamlOf({ b: 1, a10: 1, a2: 1, 'a-b': 1, ab: 1, A: 1 })).toBe('A: 1\na-b: 1\na2: 1\na10: 1\nab: 1\nb: 1\n'));
 
-  test('escapes characters that could change a terminal, and keeps line ends', () => {
+  test('escapes characters that could control a terminal, and keeps line endings', () => {
     const text = 'a\u001b[2J\u202e\u{e0041}';
     const yaml = yamlOf({ a: text, b: 'x\r\ny\n' });
     expect(yaml).toBe('a: "a\\e[2J\\u202e\\U000e0041"\nb: "x\\r\\ny\\n"\n');

@@ -1,6 +1,6 @@
 /**
- * Writes YAML as kubectl prints it: names in its order, and quotes around each string that its YAML library (sigs.k8s.io/yaml)
- * would read as something else.
+ * Writes YAML as kubectl prints it: with the same key order, and with quotes around every string that kubectl's YAML
+ * library (sigs.k8s.io/yaml) would read as another type.
  */
 import { Document, isScalar, isSeq, Scalar, visit } from 'yaml';
 import type { Json } from './types.ts';
@@ -15,22 +15,22 @@ const UNSAFE =
 /* eslint-enable no-control-regex */
 const EACH_UNSAFE = new RegExp(UNSAFE, 'gu');
 
-/** YAML 1.1 has many words for booleans, for null and for special numbers. */
+/** YAML 1.1 has many keywords for booleans, null and special numbers. */
 const WORD = /^(?:y|n|yes|no|on|off|true|false|null|~|[-+]?\.(?:inf|nan)|<<|=)$/i;
 
-/** Whatever begins like a number and has only characters of numbers, dates and times in any base. */
+/** Matches strings that start like a number and contain only the characters of numbers in any base, dates and times. */
 const NUMBER = /^[-+.]?[-+.\d][-+.:_\w]*(?:[ T][-+.:\dZ ]*)?$/;
 
 /** Characters that numbers and times can have. Without this, `10m` and `1.25-alpine` would need quotes. */
 const OF_NUMBERS = /^(?:[-+.:_\dTtZz eE]*|[-+]?0x[-+\da-f_]*|[-+]?0[bo][-+\d_]*)$/i;
 
-/** Addresses and versions. */
+/** Matches IP addresses and version numbers. */
 const DOTTED = /^\d+(?:\.\d+){2,}$/;
 
-/** In letters of JSON, so that a line has less than a hundred. */
+/** The maximum length of an inline collection, in JSON characters, so that a line stays under 100 characters. */
 const LONGEST_PART = 80;
 
-/** One document, without comments. */
+/** Renders one document, without comments. */
 export function yamlOf(value: Json): string {
   const document = new Document(value, { schema: 'core', compat: 'yaml-1.1', aliasDuplicateObjects: false, sortMapEntries: inOrder });
   visit(document, {
@@ -39,11 +39,11 @@ export function yamlOf(value: Json): string {
       if (type !== undefined) node.type = type;
     },
   });
-  // Here, unsafe characters are only in strings with double quotes.
+  // At this point, unsafe characters occur only in double-quoted strings.
   return escapeUnsafe(document.toString({ lineWidth: 0, indentSeq: false, singleQuote: true, nullStr: 'null' }));
 }
 
-/** For people who read and paste it: names in the order of the object, and small parts on one line. */
+/** Renders compact YAML for users to read and paste: keys keep the object's order, and small collections go on one line. */
 export function shortYamlOf(value: Json): string {
   const document = new Document(value, { schema: 'core', compat: 'yaml-1.1', aliasDuplicateObjects: false });
   visit(document, {
@@ -58,13 +58,13 @@ export function shortYamlOf(value: Json): string {
   return escapeUnsafe(document.toString({ lineWidth: 0, indentSeq: false, singleQuote: false, nullStr: 'null' }));
 }
 
-/** A comment of one line. Names come from the database, and must not end the comment. */
+/** Renders a one-line comment. Names come from the database, and must not be able to end the comment. */
 export function yamlComment(text: string): string {
   return `# ${escapeUnsafe(text.replaceAll('\n', '\\n'))}`;
 }
 
 function styleOf(text: string): Scalar.Type | undefined {
-  // Blanks at the end of a line get lost too easily in a block.
+  // Trailing spaces are too easily lost in a block scalar.
   if (UNSAFE.test(text) || isAmbiguous(text) || / \n|\n $/.test(text)) return Scalar.QUOTE_DOUBLE;
   return text.includes('\n') ? Scalar.BLOCK_LITERAL : undefined;
 }

@@ -1,4 +1,7 @@
-/** Names who writes most, for a cluster whose quota is in danger. Recorded changes tell it best, otherwise the live keys. */
+/**
+ * Identifies the heaviest writer in a cluster that is approaching its quota. The change log is the best source, and the
+ * live keys are the fallback.
+ */
 import { identityFor } from '../archive/identity.ts';
 import { changesSince } from '../changes/since.ts';
 import { readStoredChanges, type StoredSegment } from '../changes/stored.ts';
@@ -20,32 +23,35 @@ import { readLiving } from './read-living.ts';
 import { WriteTally } from './tally.ts';
 
 export interface LargestWriter {
-  /** A program. Undefined if only the place is known. */
+  /** The client that wrote. Undefined if only the location is known. */
   readonly writer: string | undefined;
-  /** Where most of it went, as text: a kind of Kubernetes, or a prefix. */
+  /** Where most of the writes went, as text: a Kubernetes kind or a key prefix. */
   readonly place: string;
   readonly bytes: number;
-  /** By all together. */
+  /** The bytes written by all writers together. */
   readonly totalBytes: number;
-  /** When recorded changes were written, ms since 1970. Undefined for the live keys, and the time since they were created. */
+  /**
+   * The period that the change log entries cover, in ms since the epoch. Undefined for live keys, which cover the time
+   * since their creation.
+   */
   readonly period?: { readonly fromMs: number; readonly toMs: number } | undefined;
 }
 
 export const LEVELS: Levels = { depth: PREFIX_DEPTH, separator: Buffer.from('/') };
 
-/** The command below reads the same time. */
+/** The suggested command reads the same period. */
 const PERIOD = '1h';
 const PERIOD_MS = 3_600_000;
-/** Of recorded changes, compressed: some hundred thousand writes. */
+/** The limit on compressed change log bytes to read: a few hundred thousand writes. */
 const MOST_BYTES = 8 * 2 ** 20;
 const LONGEST_MS = 15_000;
 
 export interface Asked {
   readonly cluster: ClusterConfig;
-  /** The name of the cluster in the stores. Undefined: they are not read. */
+  /** The name of the cluster in the stores. If undefined, the stores are not read. */
   readonly name: string | undefined;
   readonly view: ClusterView;
-  /** Known already from the live keys. */
+  /** A result that is already known from the live keys. */
   readonly living: LargestWriter | undefined;
 }
 
@@ -54,7 +60,7 @@ export async function findLargestWriter({ cluster, name, view, living }: Asked, 
   const inTime = async (work: (signal: AbortSignal) => Promise<LargestWriter | undefined>): Promise<LargestWriter | undefined> =>
     within(LONGEST_MS, context.signal, work).catch((error: unknown) => {
       context.signal.throwIfAborted();
-      context.logger.debug({ cluster: cluster.name, reason: asError(error).message, error }, 'the largest writer is not known');
+      context.logger.debug({ cluster: cluster.name, reason: asError(error).message, error }, 'could not determine the largest writer');
       return undefined;
     });
   const recorded = name === undefined ? undefined : await inTime((signal) => recentWriter(cluster, name, { ...context, signal }));
@@ -63,18 +69,18 @@ export async function findLargestWriter({ cluster, name, view, living }: Asked, 
   return inTime((signal) => livingWriter(cluster, source.status.endpoint, signal));
 }
 
-/** The words of the command that shows more. */
+/** The arguments of the command that shows details. */
 export function summaryWords({ period }: LargestWriter): readonly string[] {
   return ['changes', '--summary', ...(period === undefined ? [] : ['--since', PERIOD])];
 }
 
-/** @param command of {@link summaryWords} */
+/** @param command the command built from {@link summaryWords} */
 export function largestWriterText({ writer, place, bytes, totalBytes, period }: LargestWriter, nowMs: number, command: string): string {
   const ago = (ms: number): string => `${formatDurationShort(Math.max(0, nowMs - ms))} ago`;
   const when = period === undefined ? 'since the live keys were created' : `from ${ago(period.fromMs)} until ${ago(period.toMs)}`;
   const who = writer === undefined ? `to ${place}` : `by ${writer} (mostly ${place})`;
   const amount = `${period === undefined ? 'about ' : ''}${formatBytes(bytes)} of ${formatBytes(totalBytes)}`;
-  return `${when}, most was written ${who}: ${amount}; \`${command}\` shows more`;
+  return `${when}, most data was written ${who}: ${amount}; \`${command}\` shows more`;
 }
 
 async function recentWriter(
@@ -108,7 +114,7 @@ async function recentWriter(
   });
 }
 
-/** As many as can be read soon, and one at least. */
+/** Selects the newest segments that can be read quickly, and at least one. */
 function newestOf(segments: readonly StoredSegment[]): StoredSegment[] {
   let bytes = 0;
   return segments
@@ -130,7 +136,7 @@ interface Row {
   readonly bytes: number;
 }
 
-/** A program can write many kinds of objects, so its rows are added up. */
+/** A client can write many kinds of objects, so its rows are summed. */
 export function largestOf(rows: readonly Row[]): LargestWriter | undefined {
   const known = rows.flatMap(({ origin, bytes }) => (origin === undefined ? [] : [{ ...subjectOf(origin), bytes }]));
   const [first] = [...Map.groupBy(known, ({ writer, place }) => (writer === undefined ? `/${place}` : writer)).values()]

@@ -1,13 +1,13 @@
 import { hash } from 'node:crypto';
 
-/** For a million keys. */
+/** Enough for a million keys. */
 const SLOTS = 2 ** 20;
-/** Places where a key can stand. */
+/** The number of slots that are probed for a key. */
 const NEIGHBOURS = 8;
-/** 64 bits of a hash for the key, and for its value. */
+/** Each slot holds 64-bit hashes of the key and of its value, in 32-bit words. */
 const WORDS = 4;
 
-/** Remembers the last value of each key, as a hash. It has 16 MiB however many keys there are, and then forgets some. */
+/** Caches a hash of each key's last value. Uses a fixed 16 MiB, and evicts entries when there are too many keys. */
 export class LastValues {
   readonly #words: Uint32Array;
   readonly #slots: number;
@@ -17,7 +17,7 @@ export class LastValues {
     this.#words = new Uint32Array(slots * WORDS);
   }
 
-  /** @returns whether the key had this value before; undefined if that is not known */
+  /** @returns whether the key already had this value; undefined if its previous value is unknown */
   replace(key: Buffer, value: Buffer | string): boolean | undefined {
     const [own, next] = [digestOf(key), digestOf(value)];
     const at = this.#find(own);
@@ -27,7 +27,7 @@ export class LastValues {
     return isKnown ? isSame : undefined;
   }
 
-  /** Where the key stands, otherwise a free place, otherwise that of another key. */
+  /** Returns the key's slot, otherwise a free slot, otherwise a slot to evict. */
   #find([high, low]: readonly [number, number]): number {
     const first = low % this.#slots;
     let free: number | undefined;

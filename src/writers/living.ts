@@ -1,25 +1,25 @@
-/** Tells from the live keys who wrote how much: etcd counts the writes of each key since it was created. */
+/** Estimates from the live keys who wrote how much: etcd counts the writes to each key since its creation. */
 import { Groups } from '../inspect/groups.ts';
 import type { KeyValue } from '../mvcc/key-value.ts';
 import { type Levels, type Origin, Origins, originOf } from './origin.ts';
 
 export interface Living {
   readonly keys: number;
-  /** Of keys and values. */
+  /** The size of the keys and values. */
   readonly bytes: number;
-  /** Since each key was created. */
+  /** The number of writes since each key was created. */
   readonly writes: number;
-  /** As if all writes of a key had been as large as the last one. */
+  /** An estimate that assumes every write to a key was as large as the last one. */
   readonly writtenBytes: number;
 }
 
 export interface LivingOf extends Living {
-  /** All writes of a key count for the program that wrote it last. Undefined for many small origins together. */
+  /** All writes to a key are attributed to the client that wrote it last. Undefined for the row that merges many small origins. */
   readonly origin: Origin | undefined;
 }
 
 export interface LivingSummary {
-  /** Most written bytes first. */
+  /** Sorted by written bytes, largest first. */
   readonly rows: readonly LivingOf[];
   readonly total: Living;
 }
@@ -34,14 +34,14 @@ export class LivingTally {
     this.#origins = new Origins(levels);
   }
 
-  /** @param keys for how many keys this one stands */
+  /** @param keys the number of keys that this sampled key represents */
   take({ key, value, version }: KeyValue, keys = 1): void {
     const bytes = (key.length + value.length) * keys;
     const versions = Number(version);
     this.#groups.add(this.#origins.of(key, value).name, { keys, bytes, writes: versions * keys, writtenBytes: versions * bytes });
   }
 
-  /** Adds the result of another part of the keys. */
+  /** Adds the tally of another key range. */
   addAll(other: LivingTally): void {
     for (const { name, counts } of other.#groups.result().groups) this.#groups.add(name, counts);
   }
@@ -55,7 +55,7 @@ export class LivingTally {
   }
 }
 
-/** Samples stand for parts of keys. */
+/** Rounds the counts, because a sample can represent a fractional number of keys. */
 function rounded({ keys, bytes, writes, writtenBytes }: Living): Living {
   return { keys: Math.round(keys), bytes: Math.round(bytes), writes: Math.round(writes), writtenBytes: Math.round(writtenBytes) };
 }

@@ -1,4 +1,4 @@
-/** Tells where a write belongs: in Kubernetes to a kind, a namespace and a writer, otherwise to the prefix of its key. */
+/** Attributes a write: in Kubernetes to a kind, a namespace and a writer, otherwise to its key prefix. */
 import { prefixOf } from '../inspect/summary.ts';
 import { decodeStored, isProtobuf } from '../kubernetes/decode.ts';
 import { type ObjectPlace, placeOfKey, resourceOfKey, RESOURCES } from '../kubernetes/resources.ts';
@@ -7,22 +7,22 @@ import { writerOf } from '../kubernetes/writer.ts';
 export type Origin = { readonly prefix: Buffer; readonly kind?: undefined } | ObjectOrigin;
 
 export interface ObjectOrigin extends ObjectPlace {
-  /** The program that probably wrote. Undefined for deletions, encrypted values, and objects without managers. */
+  /** The client that probably made the write. Undefined for deletions, encrypted values, and objects without managers. */
   readonly writer: string | undefined;
 }
 
 export interface Levels {
-  /** As in `SummaryOptions`. */
+  /** See `SummaryOptions`. */
   readonly depth: number;
   readonly separator: Buffer;
 }
 
-/** An API server has a namespace at least, so the place of its objects is found soon. */
+/** An API server has at least one namespace, so its prefix is found early. */
 const MOST_SEARCHED = 10_000;
 
 export class Origins {
   readonly #levels: Levels;
-  /** Of an API server with an `--etcd-prefix` of its own. */
+  /** The prefix of an API server with a custom `--etcd-prefix`. */
   #registry: string | undefined;
   #searched = 0;
 
@@ -30,7 +30,10 @@ export class Origins {
     this.#levels = levels;
   }
 
-  /** @param value empty for a deletion. @returns the name of a group for {@link originOf} */
+  /**
+   * @param value empty for a deletion
+   * @returns the name of a group for {@link originOf}
+   */
   of(key: Buffer, value: Buffer): { readonly name: string; readonly isObject: boolean } {
     const place = this.#placeOf(key, value);
     if (place !== undefined) return { name: JSON.stringify([place.kind, place.namespace, writerOf(value) ?? null]), isObject: true };
@@ -48,7 +51,7 @@ export class Origins {
   }
 }
 
-/** What stands in the key of an object before the name of its kind. */
+/** Returns the part of an object's key that precedes the path of its kind. */
 function registryAbove(key: Buffer, value: Buffer): string | undefined {
   const stored = decodeStored(value);
   if (stored === undefined || stored.sealed !== undefined) return undefined;
@@ -61,7 +64,7 @@ function registryAbove(key: Buffer, value: Buffer): string | undefined {
     });
 }
 
-/** @param name from {@link Origins} */
+/** @param name a group name from {@link Origins} */
 export function originOf(name: string): Origin {
   if (name.startsWith('/')) return { prefix: Buffer.from(name.slice(1), 'latin1') };
   const [kind, namespace, writer] = JSON.parse(name) as [string, string, string | null];

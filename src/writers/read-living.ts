@@ -7,12 +7,15 @@ import type { Levels } from './origin.ts';
 
 export interface ReadLiving {
   readonly levels: Levels;
-  /** For all ranges together. */
+  /** The limits apply to all ranges together. */
   readonly limits: LiveLimits;
   readonly ranges: readonly LiveRangeBounds[];
 }
 
-/** Adds up the live keys of one member. @throws WardenError `permission-denied`, or why the member does not answer */
+/**
+ * Tallies the live keys of one member.
+ * @throws WardenError `permission-denied`, or the reason why the member does not respond
+ */
 export async function readLiving(
   access: ClusterAccess,
   endpoint: string,

@@ -1,4 +1,4 @@
-/** Adds up recorded changes by their origin, in bounded memory. */
+/** Sums change log entries by origin, in bounded memory. */
 import { Groups } from '../inspect/groups.ts';
 import { comparable } from '../kubernetes/sameness.ts';
 import type { KeyValue } from '../mvcc/key-value.ts';
@@ -8,21 +8,21 @@ import { LastValues } from './last-values.ts';
 import { type Levels, type Origin, originOf, Origins } from './origin.ts';
 
 export interface Written {
-  /** Deletions included. */
+  /** The number of writes, including deletions. */
   readonly writes: number;
-  /** Of keys and values: what the history in the database grew by. */
+  /** The size of the keys and values, which is how much the database history grew. */
   readonly bytes: number;
   readonly deletions: number;
-  /** Writes that changed nothing: {@link comparable}. */
+  /** Writes that changed nothing. See {@link comparable}. */
   readonly unchanged: number;
-  /** Writes after an unknown value. */
+  /** Writes whose previous value is unknown. */
   readonly uncompared: number;
 }
 
 const NONE: Written = { writes: 0, bytes: 0, deletions: 0, unchanged: 0, uncompared: 0 };
 
 export interface WrittenBy extends Written {
-  /** Undefined for many small origins together. */
+  /** Undefined for the row that merges many small origins. */
   readonly origin: Origin | undefined;
 }
 
@@ -36,13 +36,16 @@ export class WriteTally {
   readonly #last: LastValues | undefined;
   readonly #groups = new Groups(NONE, ({ bytes }) => bytes);
 
-  /** @param options.compare find writes that changed nothing. This takes most of the time and memory */
+  /** @param options.compare whether to detect writes that changed nothing, which takes most of the time and memory */
   constructor(levels: Levels, { compare }: { readonly compare: boolean }) {
     this.#origins = new Origins(levels);
     this.#last = compare ? new LastValues() : undefined;
   }
 
-  /** Call this for each change in order, also for those that {@link add} will not get. @param record is only read */
+  /**
+   * Call this for every change in order, including changes that are not passed to {@link add}.
+   * @param record is only read
+   */
   look({ tombstone }: Pick<Revision, 'tombstone'>, { key, value, version }: Pick<KeyValue, 'key' | 'value' | 'version'>): Write {
     const { name, isObject } = this.#origins.of(key, value);
     const common = { ...NONE, writes: 1, bytes: key.length + value.length };
@@ -63,12 +66,12 @@ export class WriteTally {
   }
 }
 
-/** Undefined if the value before is not known. */
+/** Returns undefined if the previous value is unknown. */
 function isSame(
   last: LastValues,
   { key, value, isObject }: { readonly key: Buffer; readonly value: Buffer; readonly isObject: boolean },
 ): boolean | undefined {
   const same = last.replace(key, isObject ? comparable(value) : value);
-  // Each encryption gives other bytes.
+  // Every encryption produces different ciphertext.
   return isSealed(value) && same === false ? undefined : same;
 }

@@ -9,7 +9,7 @@ import { WriteTally } from './tally.ts';
 const LEVELS = { depth: 2, separator: Buffer.from('/') };
 const NUMBERS = { createRevision: 1n, modRevision: 1n, lease: 0n, unknown: [] };
 
-/** A ConfigMap that this program wrote at this second. */
+/** Encodes a ConfigMap that the given client wrote at the given time. */
 function configMap(name: string, writer: string, seconds: number, data = 'x'): Buffer {
   const entry: Field = [17, encode([1, writer], [4, encode([1, BigInt(seconds)])])];
   const object = encode([1, encode([1, name], [3, 'shop'], entry)], [2, encode([1, 'a'], [2, data])]);
@@ -50,7 +50,7 @@ class Writes {
   }
 }
 
-describe('recorded changes are added up', () => {
+describe('change log entries are summed', () => {
   test('by prefix, with the writes that changed nothing', () => {
     const writes = new Writes()
       .put('/app/a/1', 'one')
@@ -82,21 +82,21 @@ describe('recorded changes are added up', () => {
     });
   });
 
-  test('also below an --etcd-prefix, as soon as an object shows it', () => {
+  test('under a custom --etcd-prefix too, once an object reveals the prefix', () => {
     const writes = new Writes()
       .put('/clusters/one/configmaps/shop/a', configMap('a', 'helm', 1))
       .delete('/clusters/one/deployments/shop/b');
     expect(writes.rows).toEqual({ 'configmaps shop helm': [1, 0, 0, 0], 'deployments.apps shop -': [1, 1, 0, 0] });
   });
 
-  test('and a value is not compared if the one before it is unknown', () => {
+  test('without comparing a value whose predecessor is unknown', () => {
     const tally = new WriteTally(LEVELS, { compare: true });
     tally.add(tally.look({ tombstone: false }, { key: Buffer.from('a'), value: Buffer.from('b'), version: 7n }));
     expect(tally.result().total).toMatchObject({ writes: 1, unchanged: 0, uncompared: 1 });
   });
 });
 
-test('more keys than there are places are forgotten, and never confused', () => {
+test('keys beyond the number of slots are evicted, and never confused with each other', () => {
   const values = new LastValues(64);
   const known = Array.from({ length: 1000 }, (_, index) => Buffer.from(`key ${index}`)).map((key) => {
     expect(values.replace(key, key)).toBeUndefined();
@@ -106,7 +106,7 @@ test('more keys than there are places are forgotten, and never confused', () => 
   expect(values.replace(Buffer.from('key 999'), 'other')).toBe(false);
 });
 
-test('live keys tell the writes since they were created, for the program that wrote them last', () => {
+test('live keys report the writes since their creation, attributed to the client that wrote them last', () => {
   const tally = new LivingTally(LEVELS);
   const value = configMap('a', 'helm', 1);
   const key = Buffer.from('/registry/configmaps/shop/a');
@@ -124,7 +124,7 @@ describe('the largest writer', () => {
   const by = (writer: string | undefined, kind: string, bytes: number) => ({ origin: { kind, namespace: 'shop', writer }, bytes });
   const MIB = 2 ** 20;
 
-  test('has the sum of all its rows, and the sentence tells how old they are', () => {
+  test('has the sum of all its rows, and the message states the period', () => {
     const rows = [
       by('helm', 'secrets', 5 * MIB),
       by('operator', 'configmaps', 4 * MIB),
@@ -134,14 +134,14 @@ describe('the largest writer', () => {
     const largest = largestOf(rows)!;
     expect(largest).toEqual({ writer: 'operator', place: 'configmaps in shop', bytes: 7 * MIB, totalBytes: 13 * MIB });
     expect(largestWriterText({ ...largest, period: { fromMs: 0, toMs: 3_500_000 } }, 3_600_000, 'COMMAND')).toBe(
-      'from 1h ago until 1m40s ago, most was written by operator (mostly configmaps in shop): 7.00 MiB of 13.0 MiB; `COMMAND` shows more',
+      'from 1h ago until 1m40s ago, most data was written by operator (mostly configmaps in shop): 7.00 MiB of 13.0 MiB; `COMMAND` shows more',
     );
   });
 
-  test('can be a place without a known program', () => {
+  test('can be a location without a known client', () => {
     const rows = [{ origin: { prefix: Buffer.from('/app/\u001b') }, bytes: 2 * MIB }, by(undefined, 'secrets', MIB)];
     expect(largestWriterText(largestOf(rows)!, 0, 'COMMAND')).toBe(
-      'since the live keys were created, most was written to /app/\\x1b: about 2.00 MiB of 3.00 MiB; `COMMAND` shows more',
+      'since the live keys were created, most data was written to /app/\\x1b: about 2.00 MiB of 3.00 MiB; `COMMAND` shows more',
     );
     expect(largestOf([])).toBeUndefined();
   });

@@ -1,10 +1,10 @@
-/** Indents JSON. Works on the text, to keep numbers beyond 2^53 and the order of names. */
+/** Indents JSON. Operates on the text, to preserve numbers beyond 2^53 and the order of fields. */
 
 /** In deeper documents, lines would be mostly indentation. */
 const MAX_DEPTH = 100;
 const INDENT = '  ';
 
-/** @returns undefined unless the text is a JSON object or list */
+/** @returns undefined unless the text is a JSON object or array */
 export function parseJson(text: string): unknown {
   const first = /^\s*([{[])/u.exec(text);
   if (first === null) return undefined;
@@ -19,7 +19,7 @@ export function parseJson(text: string): unknown {
 export function indentJson(text: string): string | undefined {
   const parts: string[] = [];
   let depth = 0;
-  let opened = false; // whether the last token opened an object or list
+  let opened = false; // Whether the previous token opened an object or array.
   for (const token of tokensOf(text)) {
     const closes = token === '}' || token === ']';
     if (closes) depth -= 1;

@@ -1,5 +1,5 @@
 /**
- * Reads values of the Kubernetes API server: protobuf after `k8s\0` (runtime.Unknown, apimachinery/pkg/runtime/generated.proto),
+ * Parses values written by the Kubernetes API server: protobuf after `k8s\0` (runtime.Unknown, apimachinery/pkg/runtime/generated.proto),
  * JSON for custom resources, and ciphertext after `k8s:enc:` (apiserver/pkg/storage/value).
  */
 import { isKubernetesKey as isKeyOfApiServer, isSealed } from '../../mvcc/kubernetes.ts';
@@ -15,7 +15,7 @@ export interface KubernetesObject {
 const PROTOBUF = Buffer.from('k8s\0');
 const SEALED_LENGTH = 'k8s:enc:'.length;
 
-/** More than any object has. Limits the work for a malicious value. */
+/** More entries than any real object has. Limits the work for a malicious value. */
 const MAX_ENTRIES = 10_000;
 
 /** Whether the key or the value belongs to an API server. */
@@ -27,10 +27,10 @@ export function isKubernetesProtobuf(value: Buffer): boolean {
   return startsWith(value, PROTOBUF);
 }
 
-/** CBOR of the API server begins with the tag of self-described CBOR (RFC 8949, 3.4.6). */
+/** The API server's CBOR starts with the self-described CBOR tag (RFC 8949, 3.4.6). */
 const CBOR = Buffer.from([0xd9, 0xd9, 0xf7]);
 
-/** Whether it is worth to load the decoder for objects. */
+/** Whether the value justifies loading the object decoder. */
 export function mayBeObject(value: Buffer): boolean {
   return isKubernetesProtobuf(value) || startsWith(value, CBOR) || value[0] === 0x7b;
 }
@@ -70,7 +70,7 @@ export function secretEntries(raw: Buffer): readonly { readonly name: string; re
   return entries;
 }
 
-/** The encryption of a value, such as `aescbc:v1:key1`; undefined for a plain value. */
+/** Returns how a value is encrypted at rest, such as `aescbc:v1:key1`, or undefined for an unencrypted value. */
 export function sealedBy(value: Buffer): string | undefined {
   if (!isSealed(value)) return undefined;
   // `k8s:enc:<provider>:<version>:<key or plugin>:`, then ciphertext
@@ -125,7 +125,7 @@ function textOf(fields: Fields, number: number): string {
   return last(fields, number).toString();
 }
 
-/** In protobuf the last one of a repeated field counts. */
+/** In protobuf, the last occurrence of a field wins. */
 function last(fields: Fields, number: number): Buffer {
   return fields.get(number)?.at(-1) ?? EMPTY;
 }

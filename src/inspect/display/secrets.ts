@@ -1,6 +1,6 @@
 /**
- * Masks secrets: those of Kubernetes, found by their key or their kind, and the keys of RKE2 and k3s below `/bootstrap/`.
- * In doubt a value is masked, because one flag shows it.
+ * Masks Kubernetes Secrets, detected by key or kind, and the RKE2 and k3s keys under `/bootstrap/`. When in doubt, a
+ * value is masked, because a single flag reveals it.
  */
 import { isRecord, parseKubernetes } from './kubernetes.ts';
 
@@ -8,8 +8,8 @@ import { isRecord, parseKubernetes } from './kubernetes.ts';
 const SECRET_KEY = /^\/*(?:[^/]+\/+)?secrets\/|(?:^|\/)secrets\/+[^/]+\/+[^/]|^\/*bootstrap\//u;
 
 /**
- * A Secret in text. The first two patterns find YAML, with `kind: Secret` on its own line or between braces. The third one
- * finds JSON that is invalid, repeats a field, or is inside a string with escaped quotes.
+ * Matches a Secret in text. The first two patterns match YAML, with `kind: Secret` on its own line or between braces.
+ * The third matches JSON that is invalid, has a duplicate field, or is embedded in a string with escaped quotes.
  */
 const SECRET_TEXT = new RegExp(
   [
@@ -22,7 +22,10 @@ const SECRET_TEXT = new RegExp(
   'mu',
 );
 
-/** Deeper than any manifest. Deeper values are masked unread, so that a malicious document cannot exhaust the stack. */
+/**
+ * Deeper than any Kubernetes manifest. Deeper values are masked without being read, so that a malicious document cannot
+ * exhaust the stack.
+ */
 const MAX_DEPTH = 200;
 
 /** Fields of a Secret that are not secret. */
@@ -42,7 +45,7 @@ export function isSecretKey(key: Buffer): boolean {
   return SECRET_KEY.test(key.toString('latin1'));
 }
 
-/** Whether a value contains a Kubernetes Secret as protobuf, JSON or YAML, possibly inside of other objects. */
+/** Whether a value contains a Kubernetes Secret as protobuf, JSON or YAML, possibly nested in other objects. */
 export function holdsSecret(value: Buffer, json: unknown): boolean {
   const kubernetes = parseKubernetes(value);
   if (kubernetes !== undefined) return isSecretKind(kubernetes.object.kind);
@@ -51,8 +54,8 @@ export function holdsSecret(value: Buffer, json: unknown): boolean {
 }
 
 /**
- * Whether an object has the content of a Secret, as itself or inside of it. Unlike {@link holdsSecret}, this ignores mere
- * references, such as `certificateRefs: [{ kind: Secret, name: tls }]`.
+ * Whether an object is or contains a Secret with data. Unlike {@link holdsSecret}, this ignores mere references, such
+ * as `certificateRefs: [{ kind: Secret, name: tls }]`.
  */
 export function holdsSecretContent(value: unknown, depth = 0): boolean {
   if (depth > MAX_DEPTH) return true;
@@ -64,7 +67,7 @@ export function holdsSecretContent(value: unknown, depth = 0): boolean {
   return Object.values(value).some((item) => holdsSecretContent(item, depth + 1));
 }
 
-/** Replaces the content of Secrets by its length. */
+/** Replaces the content of Secrets with its length. */
 export function maskJson(value: unknown, depth = 0): unknown {
   if (depth > MAX_DEPTH) return '(masked: too deep)';
   if (Array.isArray(value)) return value.map((item: unknown) => maskJson(item, depth + 1));

@@ -14,7 +14,7 @@ const codePoint = fc.oneof(
 );
 
 describe('text for a terminal', () => {
-  test('control characters, bidirectional and invisible ones are escaped', () => {
+  test('control, bidirectional and invisible characters are escaped', () => {
     expect(safeLine('a\u001b[2Jb\u009bc\u202ed\u200be\u{e0041}\n')).toBe('a\\x1b[2Jb\\x9bc\\u{202e}d\\u{200b}e\\u{e0041}\\x0a');
   });
 
@@ -65,7 +65,7 @@ describe('keys', () => {
 describe('isText', () => {
   test.each([
     ['words', 'a b\tc\r\n', true],
-    ['a log in colour', '\u001b[31mred', true],
+    ['a colored log', '\u001b[31mred', true],
     ['nothing', '', true],
     ['a NUL', 'a\0b', false],
     ['another control character', 'a\u0007', false],

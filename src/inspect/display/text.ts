@@ -17,7 +17,7 @@ export function safeLine(text: string): string {
   return text.replaceAll(UNSAFE, escaped);
 }
 
-/** Splits text into safe lines, and replaces tabs by spaces. */
+/** Splits text into safe lines, and replaces tabs with spaces. */
 export function safeLines(text: string): string[] {
   return text.split(/\r?\n/u).map((line) => safeLine(line.replaceAll('\t', TAB)));
 }
@@ -34,7 +34,7 @@ export function displayKey(key: Buffer): string {
   return text;
 }
 
-/** Whether bytes are UTF-8 without control characters, except tabs, line breaks and the escape characters of coloured logs. */
+/** Whether bytes are UTF-8 without control characters, except tabs, line breaks and the escape characters of colored logs. */
 export function isText(bytes: Buffer): boolean {
   if (!isUtf8(bytes)) return false;
   for (const byte of bytes) if (byte < 0x20 && byte !== 0x09 && byte !== 0x0a && byte !== 0x0d && byte !== 0x1b) return false;

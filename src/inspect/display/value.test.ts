@@ -26,7 +26,7 @@ describe('values', () => {
     expect(previewValue(KEY, Buffer.alloc(0))).toBe('empty');
   });
 
-  test('JSON is indented, and keeps its numbers, order and repeated names', () => {
+  test('JSON is indented, and keeps its numbers, field order and duplicate fields', () => {
     expect(showValue(KEY, bytes(' {"b":18446744073709551615,"1":{},"a":[1,"x, {\\"y\\""],"a":[]} '))).toMatchObject({
       content: 'json',
       lines: ['{', '  "b": 18446744073709551615,', '  "1": {},', '  "a": [', '    1,', '    "x, {\\"y\\""', '  ],', '  "a": []', '}'],
@@ -52,7 +52,7 @@ describe('values', () => {
     expect(showValue(KEY, bytes(deep))).toMatchObject({ content: 'json', lines: [deep] });
   });
 
-  test('other values are shown as hex, shortened by default', () => {
+  test('other values are shown as hex, truncated by default', () => {
     const value = Buffer.alloc(300, 0xff);
     const shown = lines(value);
     expect(shown[0]).toBe('binary, 300 B');
@@ -62,7 +62,7 @@ describe('values', () => {
     expect(lines(Buffer.alloc(257, 0)).at(-1)).toBe('... 1 more byte');
   });
 
-  test('Kubernetes protobuf is recognised with its apiVersion, kind, namespace and name', () => {
+  test('Kubernetes protobuf is recognized with its apiVersion, kind, namespace and name', () => {
     const value = configMapValue('default', 'settings', { a: 'b' });
     const shown = showValue(bytes('/registry/configmaps/default/settings'), value);
     expect(shown).toMatchObject({
@@ -83,7 +83,7 @@ describe('values', () => {
       expect(lines(Buffer.from(broken, 'latin1'))[0]).toMatch(/^unreadable Kubernetes protobuf/u);
   });
 
-  test('custom resources in JSON are recognised too', () => {
+  test('custom resources in JSON are recognized too', () => {
     const value = bytes('{"apiVersion":"x.io/v1","kind":"Thing","metadata":{"name":"t","namespace":"ns"}}');
     expect(showValue(KEY, value).kubernetes).toEqual({ apiVersion: 'x.io/v1', kind: 'Thing', namespace: 'ns', name: 't' });
     expect(previewValue(KEY, value)).toBe('x.io/v1 Thing ns/t');
@@ -95,7 +95,7 @@ describe('values', () => {
     expect(showValue(KEY, bytes('{"apiVersion":1}')).kubernetes).toBeUndefined();
   });
 
-  test('encrypted values are recognised', () => {
+  test('encrypted values are recognized', () => {
     const value = Buffer.concat([bytes('k8s:enc:aescbc:v1:key1:'), Buffer.from([1, 2, 0xff])]);
     expect(showValue(KEY, value)).toMatchObject({ content: 'sealed', sealedBy: 'aescbc:v1:key1', masked: false });
     expect(lines(value)[0]).toBe(`encrypted at rest by Kubernetes (aescbc:v1:key1), ${value.length} B`);
@@ -154,7 +154,7 @@ describe('secrets are masked', () => {
     expect(lines(value, KEY, { showSecrets: true }).join('')).toContain('|');
   });
 
-  test('in damaged or empty protobuf, and in other objects below a secret key', () => {
+  test('in damaged or empty protobuf, and in other objects under a secret key', () => {
     const damaged = kubernetesValue({ apiVersion: 'v1', kind: 'Secret', name: 'x', rest: [[2, Buffer.from([0xff])]] });
     const empty = kubernetesValue({ apiVersion: 'v1', kind: 'Secret', name: 'x' });
     const other = configMapValue('default', 'x', { [PASSWORD]: PASSWORD });
@@ -165,17 +165,17 @@ describe('secrets are masked', () => {
 
   test.each([
     ['a Secret', secret],
-    ['with texts', { ...secret, data: undefined, stringData: { password: PASSWORD } }],
+    ['with stringData', { ...secret, data: undefined, stringData: { password: PASSWORD } }],
     [
-      'with a copy that kubectl apply left',
+      'with the copy that kubectl apply stores',
       { ...secret, metadata: { name: 's', annotations: { 'kubectl.kubernetes.io/last-applied-configuration': PASSWORD } } },
     ],
-    ['with odd fields', { ...secret, extra: PASSWORD, immutable: { a: PASSWORD }, data: PASSWORD, metadata: PASSWORD }],
-    ['with odd values', { ...secret, data: { a: { b: PASSWORD } }, metadata: { managedFields: [PASSWORD], annotations: PASSWORD } }],
+    ['with unexpected fields', { ...secret, extra: PASSWORD, immutable: { a: PASSWORD }, data: PASSWORD, metadata: PASSWORD }],
+    ['with unexpected values', { ...secret, data: { a: { b: PASSWORD } }, metadata: { managedFields: [PASSWORD], annotations: PASSWORD } }],
     ['in a list', [1, secret]],
     ['in a List', { kind: 'List', apiVersion: 'v1', items: [{ kind: 'ConfigMap' }, secret] }],
     ['in a SecretList', { kind: 'SecretList', apiVersion: 'v1', items: [{ data: { p: PASSWORD } }, PASSWORD] }],
-    ['inside of another object', { spec: { template: secret } }],
+    ['nested in another object', { spec: { template: secret } }],
   ])('as JSON: %s', (_, document) => {
     const text = JSON.stringify(document);
     const shown = showValue(KEY, bytes(text));
@@ -203,9 +203,9 @@ describe('secrets are masked', () => {
   test.each([
     ['YAML', `apiVersion: v1\nkind: Secret\nstringData:\n  password: ${PASSWORD}\n`],
     ['YAML in a list', `items:\n- kind: "Secret" # x\n  data: {p: ${PASSWORD}}\r\n`],
-    ['JSON that is cut', `{"kind": "Secret", "data": {"p": "${PASSWORD}"`],
+    ['truncated JSON', `{"kind": "Secret", "data": {"p": "${PASSWORD}"`],
     [
-      'JSON with bytes that are no UTF-8',
+      'JSON with invalid UTF-8',
       Buffer.concat([bytes(`{"kind":"Secret","data":{"p":"${PASSWORD}"},"x":"`), Buffer.from([0xff]), bytes('"}')]),
     ],
   ])('as %s', (_, value) => {
@@ -219,10 +219,10 @@ describe('secrets are masked', () => {
       JSON.stringify({ kind: 'ConfigMap', data: { a: JSON.stringify({ kind: 'Secret', data: { p: 'aHVudGVy' } }) } }),
     ],
     ['in YAML in a string', JSON.stringify({ kind: 'ConfigMap', data: { a: 'kind: Secret\ndata: {p: aHVudGVy}' } })],
-    ['whose kind is named twice', '{"kind":"Secret","kind":"ConfigMap","data":{"p":"aHVudGVy"}}'],
+    ['with a duplicate kind field', '{"kind":"Secret","kind":"ConfigMap","data":{"p":"aHVudGVy"}}'],
     ['as a string', JSON.stringify(JSON.stringify({ kind: 'Secret', data: { p: 'aHVudGVy' } }))],
     ['in YAML between braces', '{kind: Secret, data: {p: aHVudGVy}}'],
-    ['in YAML with a blank or a tag', 'kind : !!str Secret\ndata: {p: aHVudGVy}'],
+    ['in YAML with a space or a tag', 'kind : !!str Secret\ndata: {p: aHVudGVy}'],
   ])('a Secret %s is masked', (_where, text) => {
     const shown = showValue(KEY, bytes(text));
     expect(shown.masked).toBe(true);
@@ -238,7 +238,7 @@ describe('secrets are masked', () => {
 test('the output of any key and value has no control character', () => {
   const start = fc.constantFrom('', 'k8s\0', 'k8s:enc:', '{"kind":"Secret","data":{"a":"', '{"a":', 'k8s\0\n\x04\n\x02v1');
   const value = fc.tuple(start, fc.uint8Array({ maxLength: 200 })).map(([head, tail]) => Buffer.concat([Buffer.from(head), tail]));
-  // Not fc.string, whose set-up for any characters takes a second.
+  // fc.string is avoided because its setup for arbitrary characters takes a second.
   const text = fc
     .uint16Array()
     .map((units) => String.fromCharCode(...units))

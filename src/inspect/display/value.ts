@@ -1,4 +1,4 @@
-/** Shows values on a terminal, with masked secrets. */
+/** Formats values for a terminal and masks secrets. */
 import { isDeepStrictEqual } from 'node:util';
 import { formatBytes } from '../../config/units.ts';
 import type { JsonObject, StoredObject } from '../../kubernetes/types.ts';
@@ -12,27 +12,27 @@ export type ContentKind = 'empty' | 'text' | 'json' | 'kubernetes' | 'sealed' | 
 
 export interface ShownValue {
   readonly content: ContentKind;
-  /** The Kubernetes object in a protobuf or JSON value. Its texts are unsafe: use {@link safeLine}. */
+  /** The Kubernetes object in a protobuf or JSON value. Its strings are not escaped: use {@link safeLine}. */
   readonly kubernetes: KubernetesObject | undefined;
-  /** Provider, version and key of the encryption, such as `aescbc:v1:key1`. */
+  /** The encryption provider, version and key name, such as `aescbc:v1:key1`. */
   readonly sealedBy: string | undefined;
-  /** Some secrets are not shown. */
+  /** Whether any part of the value is masked. */
   readonly masked: boolean;
-  /** Safe for a terminal. */
+  /** The lines are safe to print on a terminal. */
   readonly lines: readonly string[];
 }
 
-/** From ../objects/reader.ts, which is loaded only when it is needed. */
+/** Implemented by ../objects/reader.ts, which is loaded lazily. */
 export interface ObjectReader {
   readObject(value: Buffer): StoredObject | undefined;
   objectLines(data: JsonObject): string[];
 }
 
 export interface ShowOptions {
-  /** Without it, objects in protobuf and CBOR are shown as bytes. */
+  /** Without this reader, protobuf and CBOR objects are shown as bytes. */
   readonly objects?: ObjectReader | undefined;
   readonly showSecrets?: boolean | undefined;
-  /** Show the whole of a binary value. */
+  /** Show a binary value in full. */
   readonly full?: boolean | undefined;
 }
 
@@ -79,7 +79,7 @@ export function showValue(key: Buffer, value: Buffer, options: ShowOptions = {})
   if (json !== undefined) {
     const kubernetes = kubernetesInJson(json);
     const masked = secret ? maskJson(json) : json;
-    // If nothing was masked, it is unknown which part is the secret: a secret key without a Secret, or a repeated field.
+    // If nothing was masked, the secret part is unknown: the key is secret but holds no Secret, or a field is duplicated.
     if (secret && isDeepStrictEqual(masked, json))
       return { ...shown, content: 'json', kubernetes, masked: true, lines: [maskedWhole(value)] };
     const text = secret ? JSON.stringify(masked, null, 2) : (indentJson(value.toString()) ?? value.toString());
@@ -103,7 +103,7 @@ export function previewValue(key: Buffer, value: Buffer, options: ShowOptions & 
   return characters.length > length ? `${characters.slice(0, length - 3).join('')}...` : text;
 }
 
-/** `v1 ConfigMap default/settings` */
+/** Formats an object as `v1 ConfigMap default/settings`. */
 function describeObject({ apiVersion, kind, namespace, name }: KubernetesObject): string {
   const place = namespace === '' ? name : `${namespace}/${name}`;
   return safeLine([apiVersion, kind, place].filter((part) => part !== '').join(' '));

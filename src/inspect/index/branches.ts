@@ -1,10 +1,10 @@
 /**
- * The children of all branch pages, including free pages that were branches before. In a file of 8 GiB these lists can need
- * gigabytes, so they go to a scratch file, and only their offsets stay in memory.
+ * Stores the children of all branch pages, including free pages that used to be branches. For an 8 GiB file these lists
+ * can take gigabytes, so they spill to a scratch file, and only their offsets stay in memory.
  */
 import type { Scratch, ScratchFile } from '../../mvcc/scratch.ts';
 
-/** Children in memory. Enough for a database of 1 GiB without free pages. */
+/** The number of children kept in memory: enough for a 1 GiB database without free pages. */
 const HELD = 2 ** 18;
 
 const WORD = 4;
@@ -14,7 +14,7 @@ export class Branches {
   readonly #held: Uint32Array;
   #used = 0;
   #file: ScratchFile | undefined;
-  /** Ids in ascending order. `#starts` has the number of the first child of each one, and the total at the end. */
+  /** Page IDs in ascending order. `#starts` holds the index of each page's first child, followed by the total. */
   #ids = new Uint32Array(1024);
   #starts = new Float64Array(1025);
   #count = 0;
@@ -24,7 +24,10 @@ export class Branches {
     this.#held = new Uint32Array(held);
   }
 
-  /** Call in ascending order of ids. @returns a promise only if the memory is full, which keeps this fast */
+  /**
+   * Must be called in ascending order of page IDs.
+   * @returns a promise only if the buffer is full, which keeps the common case fast
+   */
   add(id: number, count: number, childAt: (index: number) => number): undefined | Promise<void> {
     if (this.#count === this.#ids.length) this.#grow();
     this.#ids[this.#count] = id;

@@ -14,7 +14,7 @@ import { IndexWriter, type IndexCounts, type IndexSink } from './writer.ts';
 
 export interface BuildOptions {
   readonly subject: IndexSubject;
-  /** The plain snapshot. */
+  /** The decoded snapshot. */
   readonly file: RandomAccess;
   /** The same bytes in file order. Each buffer is valid until the next one. */
   readonly stream: () => AsyncIterable<Buffer>;
@@ -22,7 +22,7 @@ export interface BuildOptions {
   readonly scratch: Scratch;
   readonly signal: AbortSignal;
   readonly onProgress?: ((bytes: number) => void) | undefined;
-  /** Only for these keys. */
+  /** Restricts the index to this key range. */
   readonly range?: KeyRange | undefined;
   /** Set by tests. */
   readonly runLength?: number | undefined;
@@ -38,7 +38,7 @@ export async function buildKeyIndex(options: BuildOptions): Promise<IndexCounts>
   const { file, signal, subject, range } = options;
   const { meta } = await openBolt(file, signal);
   const place = await locateBucket({ file, meta }, 'key', signal);
-  if (place === undefined) throw notEtcd('it has no bucket key');
+  if (place === undefined) throw notEtcd('it has no bucket named key');
   const sort = new ExternalSort(options.scratch, options.runLength);
   try {
     const scanOptions: PageScanOptions = {

@@ -1,4 +1,4 @@
-/** Sorts the records of a snapshot. Full runs are sorted in memory and written to disk, and merged at the end. */
+/** Sorts the records of a snapshot. Each full run is sorted in memory and written to disk, and all runs are merged at the end. */
 import type { Scratch, ScratchFile } from '../../mvcc/scratch.ts';
 import { release } from '../../store/release.ts';
 import type { RecordFields } from './record-fields.ts';
@@ -9,13 +9,13 @@ import { indexInvalid } from './format.ts';
 /** Enough for 100 000 records with keys of 40 bytes. */
 const RUN_LENGTH = 8 * 2 ** 20;
 
-/** Bytes of a run to read or write at once. */
+/** The number of bytes of a run to read or write at a time. */
 const STEP = 2 ** 18;
-/** With many runs, each read is smaller, so that all buffers together stay below this. */
+/** With many runs, reads get smaller so that all buffers together stay below this size. */
 const MERGE_BYTES = 8 * 2 ** 20;
 const SMALLEST_STEP = 2 ** 16;
 
-/** Reads the items of a run one after the other. */
+/** Iterates over the items of a run. */
 interface ItemCursor {
   readonly bytes: Buffer;
   readonly at: number;
@@ -37,7 +37,7 @@ export class ExternalSort {
     this.#scratch = scratch;
   }
 
-  /** @returns a promise only if the run is full and goes to disk, which keeps this fast */
+  /** @returns a promise only if the run is full and spills to disk, which keeps the common case fast */
   add(leaf: Buffer, place: ItemPlace, fields: RecordFields): void | Promise<void> {
     if (!addItem(this.#run, leaf, place, fields)) return this.#addToNextRun(leaf, place, fields);
   }
@@ -150,7 +150,7 @@ class WrittenRun implements ItemCursor {
   async #refill(): Promise<boolean> {
     do {
       const rest = this.bytes.subarray(this.at);
-      // A long item needs several steps.
+      // A long item needs several reads.
       const length = Math.min(this.#step, this.#to - this.#from);
       const more = await this.#file.read(this.#from, length);
       this.#from += length;
@@ -164,7 +164,7 @@ class WrittenRun implements ItemCursor {
   }
 }
 
-/** Restores the order of the heap after a change of its first item. */
+/** Restores the heap order after the first item has changed. */
 function siftDown(heap: ItemCursor[]): void {
   const item = heap[0]!;
   let place = 0;

@@ -15,7 +15,7 @@ const ID_LENGTH = 32;
 /** A block ends after the entry that exceeds this length. */
 export const BLOCK_LENGTH = 64 * 1024;
 
-/** Limit for a block and for the list. Such a list would belong to an index of 100 GiB, and etcd accepts no key of this size. */
+/** The size limit for a block and for the list. A list this large would belong to a 100 GiB index, and etcd accepts no key of this size. */
 export const MAX_PART_LENGTH = 64 * 2 ** 20;
 
 export const TOMBSTONE = 0x01;
@@ -23,11 +23,11 @@ export const TOMBSTONE = 0x01;
 export const MORE = 0x02;
 export const HAS_SUB = 0x04;
 export const HAS_LEASE = 0x08;
-/** Create revision and version are stored. Otherwise they are the revision itself and 1. */
+/** The create revision and the version are stored. Without this flag, they are the revision itself and 1. */
 export const HAS_HISTORY = 0x10;
 const KNOWN_FLAGS = TOMBSTONE | MORE | HAS_SUB | HAS_LEASE | HAS_HISTORY;
 
-/** A revision with the place of its record in the plain snapshot. */
+/** A revision with the location of its record in the decoded snapshot. */
 export interface PlacedRevision extends KeyRevision {
   /** Offset of the record's key, which is the encoded revision. */
   readonly at: number;
@@ -43,7 +43,7 @@ export interface PlacedEntry {
 /** The backup that an index belongs to. */
 export interface IndexSubject {
   readonly id: string;
-  /** SHA-256 of the plain snapshot in hex. */
+  /** The SHA-256 of the decoded snapshot, in hex. */
   readonly sha256: string;
   readonly plainBytes: number;
 }
@@ -78,12 +78,12 @@ export function encodeFooter(footer: Footer): Buffer {
 }
 
 /**
- * @param size of the whole index
- * @throws WardenError `index-invalid`, also if the index belongs to another backup
+ * @param size the size of the entire index
+ * @throws WardenError `index-invalid`, including for an index that belongs to a different backup
  */
 export function decodeFooter(bytes: Buffer, size: number, subject: IndexSubject): Footer {
   if (bytes.length !== FOOTER_LENGTH || !bytes.subarray(-MAGIC.length).equals(MAGIC))
-    throw indexInvalid('it is incomplete, or another kind of file', subject.id);
+    throw indexInvalid('it is incomplete, or is not an index file', subject.id);
   const version = bytes.readUInt32LE(FOOTER_LENGTH - 12);
   if (version !== INDEX_VERSION)
     throw indexInvalid(`a newer etcd-warden wrote it (version ${version} instead of ${INDEX_VERSION})`, subject.id);
@@ -91,12 +91,12 @@ export function decodeFooter(bytes: Buffer, size: number, subject: IndexSubject)
     Number(bytes.readBigUInt64LE(i * 8)),
   ) as [number, number, number, number, number, number];
   if (listOffset + listLength + FOOTER_LENGTH !== size || listLength > MAX_PART_LENGTH)
-    throw indexInvalid(`it has ${size} bytes, but its footer says ${listOffset} + ${listLength} + ${FOOTER_LENGTH}`, subject.id);
+    throw indexInvalid(`it has ${size} bytes, but its footer records ${listOffset} + ${listLength} + ${FOOTER_LENGTH}`, subject.id);
   const id = bytes.toString('latin1', 80, 80 + ID_LENGTH).replace(/\0+$/u, '');
   const sha256 = bytes.toString('hex', 48, 80);
   if (id !== subject.id || sha256 !== subject.sha256 || plainBytes !== subject.plainBytes) {
     const other = id === subject.id ? `with ${plainBytes} bytes and SHA-256 ${sha256}` : id;
-    throw indexInvalid(`it belongs to another backup, ${other}`, subject.id);
+    throw indexInvalid(`it belongs to a different backup, ${other}`, subject.id);
   }
   return { listOffset, listLength, blocks, keys, revisions, ...subject };
 }
@@ -110,24 +110,25 @@ export function decodeList(bytes: Buffer, footer: Footer): Block[] {
   while (cursor.at < bytes.length) {
     const key = readKey(cursor, lower);
     const tagged = readVarint(cursor);
-    if (key === undefined || tagged === undefined) throw indexInvalid('its list of blocks is damaged', footer.id);
+    if (key === undefined || tagged === undefined) throw indexInvalid('its block list is damaged', footer.id);
     const length = Math.floor(tagged / 2);
     if (length === 0 || length > MAX_PART_LENGTH || (blocks.length > 0 && Buffer.compare(key, lower) < 0))
-      throw indexInvalid('its list of blocks is not in order', footer.id);
+      throw indexInvalid('its block list is out of order', footer.id);
     blocks.push({ lower: key, offset, length, continues: tagged % 2 === 1 });
     lower = key;
     offset += length;
   }
   if (offset !== footer.listOffset || blocks.length !== footer.blocks)
     throw indexInvalid(
-      `its list has ${blocks.length} blocks of ${offset} bytes, but its footer says ${footer.blocks} of ${footer.listOffset}`,
+      `its block list has ${blocks.length} blocks with ${offset} bytes, but its footer records ${footer.blocks} blocks with ${footer.listOffset} bytes`,
       footer.id,
     );
   return blocks;
 }
 
 /**
- * One entry after the other, because thousands at once would outlive the young generation of the memory.
+ * Yields one entry at a time, because thousands of entries at once would outlive the garbage collector's young
+ * generation.
  * @throws WardenError `index-invalid`
  */
 export function* decodeBlock(bytes: Buffer, { id, plainBytes }: IndexSubject): Generator<PlacedEntry, void, undefined> {
@@ -136,14 +137,14 @@ export function* decodeBlock(bytes: Buffer, { id, plainBytes }: IndexSubject): G
   while (cursor.at < bytes.length) {
     const key = readKey(cursor, previous ?? Buffer.alloc(0));
     if (key === undefined) throw indexInvalid('one of its keys is damaged', id);
-    if (previous !== undefined && Buffer.compare(previous, key) >= 0) throw indexInvalid('its keys are not in order', id);
+    if (previous !== undefined && Buffer.compare(previous, key) >= 0) throw indexInvalid('its keys are out of order', id);
     const revisions: PlacedRevision[] = [];
     for (;;) {
       const flags = bytes[cursor.at];
       const revision = readRevision(cursor, key.length, plainBytes);
       const last = revisions.at(-1);
       if (flags === undefined || revision === undefined) throw indexInvalid('one of its revisions is damaged', id);
-      if (last !== undefined && !isBefore(last, revision)) throw indexInvalid('its revisions are not in order', id);
+      if (last !== undefined && !isBefore(last, revision)) throw indexInvalid('its revisions are out of order', id);
       revisions.push(revision);
       if ((flags & MORE) === 0) break;
     }
@@ -158,7 +159,7 @@ export function isBefore(a: KeyRevision, b: KeyRevision): boolean {
 
 export function indexInvalid(why: string, id?: string): WardenError {
   return new WardenError('index-invalid', `the key index${id === undefined ? '' : ` of ${id}`} is unusable: ${why}`, {
-    hint: `the backup itself may be intact; build the index again with \`${command('etcd-warden', 'verify', id ?? 'ID', '--repair-index')}\``,
+    hint: `the backup itself may be intact; rebuild the index with \`${command('etcd-warden', 'verify', id ?? 'ID', '--repair-index')}\``,
   });
 }
 
@@ -175,10 +176,10 @@ function readKey(cursor: VarintCursor, previous: Buffer): Buffer | undefined {
   return key;
 }
 
-/** Bytes of a record besides key and value, including fields of later etcd releases. */
+/** The maximum size of a record excluding key and value. Allows for fields that future etcd releases add. */
 const MAX_OVERHEAD = 2 ** 20;
 
-/** Length of an encoded revision. That of a tombstone is one byte longer. */
+/** The length of an encoded revision. A tombstone is one byte longer. */
 const REVISION_LENGTH = 17;
 
 function readRevision(cursor: VarintCursor, keyLength: number, plainBytes: number): PlacedRevision | undefined {

@@ -49,7 +49,7 @@ interface Built {
   readonly subject: IndexSubject;
 }
 
-/** Builds the index of a database that is read in pieces of an odd length. */
+/** Builds the index of a database that is streamed in chunks of an odd length. */
 async function build(
   file: Buffer,
   options: { runLength?: number; heldChildren?: number; subject?: Partial<IndexSubject>; waits?: boolean } = {},
@@ -146,7 +146,7 @@ describe('a key index', () => {
     { seed: 1, options: {}, runLength: undefined },
     { seed: 2, options: { fanout: 3 }, runLength: 10_000 },
     { seed: 3, options: { bigEndian: true, pageSize: 4096 }, runLength: 8192 },
-    { seed: 4, options: { fanout: 60, pageSize: 1024 }, runLength: 10_000 }, // leaves of several pages
+    { seed: 4, options: { fanout: 60, pageSize: 1024 }, runLength: 10_000 }, // Leaves span several pages.
   ])('contains every revision of every key, for any order on disk (seed $seed)', async ({ seed, options, runLength }) => {
     const random = seeded(seed);
     const changes = randomHistory(random, { keys: manyKeys(seed, 150), transactions: 500 });
@@ -173,7 +173,7 @@ describe('a key index', () => {
     await directory.close();
   });
 
-  test('works for a small bucket inside of another page', async () => {
+  test('supports a small bucket that is inlined in another page', async () => {
     const changes = randomHistory(seeded(5), { keys: [Buffer.from('a'), Buffer.from('b')], transactions: 3, valueBytes: 5 });
     const built = await build(database(changes, { inlineBytes: 4096, pageSize: 4096 }).bytes);
     const directory = await open(built);
@@ -195,7 +195,7 @@ describe('a key index', () => {
     }
   });
 
-  test('contains values of 1.5 MiB and of 0 bytes, and the empty record of a raised revision', async () => {
+  test('contains values of 1.5 MiB and of 0 bytes, and the empty record of a revision bump', async () => {
     const big = seeded(6).fill(Buffer.alloc(1.5 * 2 ** 20));
     const change = { sub: 0n, tombstone: false, version: 1n, lease: 0n };
     const changes: Change[] = [
@@ -250,7 +250,7 @@ describe('a key index', () => {
     const { pageSize } = live;
     const old = database(randomHistory(seeded(10), { keys: manyKeys(10, 50), transactions: 100 }), { fanout: 5 });
     const pages = live.bytes.length / pageSize;
-    // First valid old leaves and branches, then pages that only resemble them.
+    // The free pages are valid old leaves and branches, followed by pages that only resemble them.
     const stale = Buffer.from(old.bytes.subarray(3 * pageSize, 23 * pageSize));
     for (let i = 0; i < 20; i += 1) stale.writeBigUInt64LE(BigInt(pages + i), i * pageSize);
     // Many copies of the current records.
@@ -303,12 +303,12 @@ describe('a key index', () => {
     await expect(build(boltFile({ meta: [['a', 'b']] }).bytes)).rejects.toMatchObject({ code: 'not-etcd' });
   });
 
-  test('is refused for another backup, and the error names both', async () => {
+  test('is refused for a different backup, and the error names both backups', async () => {
     const changes = randomHistory(seeded(12), { keys: manyKeys(12, 20), transactions: 50 });
     const built = await build(database(changes).bytes);
     await expect(open({ ...built, subject: { ...built.subject, id: '20261123T100000123Z-k3f9qa' } })).rejects.toMatchObject({
       code: 'index-invalid',
-      message: `the key index of 20261123T100000123Z-k3f9qa is unusable: it belongs to another backup, ${ID}`,
+      message: `the key index of 20261123T100000123Z-k3f9qa is unusable: it belongs to a different backup, ${ID}`,
       hint: expect.stringContaining('verify 20261123T100000123Z-k3f9qa --repair-index'),
     });
     await expect(open({ ...built, subject: { ...built.subject, sha256: 'cd'.repeat(32) } })).rejects.toMatchObject({
@@ -335,7 +335,7 @@ describe('a key index', () => {
     await expect(open(built)).rejects.toMatchObject({ code: 'index-invalid', message: expect.stringMatching(/newer.*version 2/u) });
   });
 
-  test('causes an error if the snapshot has another record', async () => {
+  test('causes an error if the snapshot has a different record', async () => {
     const changes = randomHistory(seeded(15), { keys: manyKeys(15, 20), transactions: 80 });
     const built = await build(database(changes).bytes);
     const directory = await open(built);
@@ -354,11 +354,11 @@ describe('a key index', () => {
         code: 'index-invalid',
       });
       const foreign = { ...revisionOf(revision), valueBytes: revision.valueBytes };
-      await expect(directory.value(entry, foreign, never)).rejects.toThrow(/another directory/u);
+      await expect(directory.value(entry, foreign, never)).rejects.toThrow(/different key directory/u);
     }
   });
 
-  test('with a changed byte causes an error or a correct answer, and never hangs', async () => {
+  test('with a changed byte causes an error or a correct result, and never hangs', async () => {
     const changes = randomHistory(seeded(16), { keys: manyKeys(16, 40), transactions: 120 });
     const built = await build(database(changes).bytes);
     const random = seeded(17);
@@ -427,14 +427,14 @@ describe('a key index', () => {
       meta: [['a', 'b']],
     });
     await expect(build(twice.bytes)).rejects.toMatchObject({ code: 'history-broken', message: expect.stringMatching(/same revision/u) });
-    // One damaged byte makes the second half of a revision so large.
+    // A single damaged byte can make the sub revision this large.
     const damaged = boltFile({ key: [[Buffer.from('00000000000000025f00ff000000000000', 'hex'), value('a')]], meta: [['a', 'b']] });
     await expect(build(damaged.bytes)).rejects.toMatchObject({ code: 'history-broken', message: expect.stringMatching(/transaction/u) });
     const far = boltFile({ key: [[name('0020000000000000'), value('a')]], meta: [['a', 'b']] });
     await expect(build(far.bytes)).rejects.toMatchObject({ code: 'refused', message: expect.stringMatching(/2\^53/u) });
   });
 
-  test('stops building on a signal', async () => {
+  test('stops building when the signal is aborted', async () => {
     const file = database(randomHistory(seeded(19), { keys: manyKeys(19, 20), transactions: 50 })).bytes;
     const stop = new AbortController();
     let closed = false;

@@ -9,7 +9,7 @@ import { indexInvalid, type IndexSubject } from './format.ts';
 import { readKeyIndex } from './reader.ts';
 
 /**
- * @returns undefined for a plain file, or a backup without an index
+ * @returns undefined for a snapshot file, or a backup without an index
  * @throws WardenError `index-invalid`, `key-missing`, and errors of the store
  */
 export async function openKeyIndex(snapshot: OpenedSnapshot, { identities, signal }: OpenOptions): Promise<KeyDirectory | undefined> {
@@ -31,7 +31,7 @@ export async function openKeyIndex(snapshot: OpenedSnapshot, { identities, signa
   }
 }
 
-/** Reads the whole index, which has a hundredth of the bytes of its backup. */
+/** Reads the entire index, which is about 1% of the size of its backup. */
 export async function isIndexSigned({ backup, store }: OpenedSnapshot, signed: ReadonlySet<string>, signal: AbortSignal): Promise<boolean> {
   if (backup === undefined || store === undefined) return true;
   const { cluster, id, stored } = backup.manifest;
@@ -42,7 +42,7 @@ export function subjectOf({ id, plain }: Manifest): IndexSubject {
   return { id, sha256: plain.sha256, plainBytes: plain.bytes };
 }
 
-/** Decompression and decryption report damage, but do not know that they read an index. */
+/** Converts decompression and decryption errors to `index-invalid`, because those layers do not know that they are reading an index. */
 async function asIndex<Result>(id: string, read: () => Promise<Result>): Promise<Result> {
   try {
     return await read();

@@ -1,10 +1,11 @@
 /**
- * Reads all records of a database in one pass in file order. Walking the tree would jump between pages, and each jump would
- * fetch and decode a frame of 1 MiB.
+ * Reads all records of a database in one sequential pass. Walking the tree would jump between pages, and each jump
+ * would fetch and decode a 1 MiB frame.
  *
- * Only after the last page it is known which pages belong to the tree. So this returns the records of every page that looks
- * like a leaf, and the caller drops those of free pages at the end. Free pages have old content: errors in them must not
- * stop the pass, and their length may be wrong. So each page is checked separately.
+ * Which pages belong to the tree is known only after the last page. The scan therefore returns the records of every
+ * page that looks like a leaf, and the caller drops the records of free pages at the end. Free pages have stale
+ * content: errors in them must not stop the pass, and their length may be wrong. Each page is therefore checked
+ * separately.
  */
 import { ByteQueue } from '../../archive/byte-queue.ts';
 import type { Meta } from '../../boltdb/meta.ts';
@@ -27,20 +28,20 @@ import { Branches } from './branches.ts';
 import { noFields, readFields, type RecordFields } from './record-fields.ts';
 import type { ItemPlace } from './run.ts';
 
-/** Path of the bucket, for errors. */
+/** The bucket path, for error messages. */
 const PATH = ['key'];
 
 /** Larger leaves are read at the end, if they belong to the tree. */
 const MAX_IN_PASSING = 8 * 2 ** 20;
 
-/** Kinds of pages. */
+/** Page kinds. */
 const NOTHING = 0;
 const IS_BRANCH = 1;
 const IS_LEAF = 2;
 const IS_LARGE_LEAF = 3;
 const IN_TREE = 0x80;
 
-/** Returns a promise only if it must write to disk, which keeps this fast. */
+/** Returns a promise only if it must write to disk, which keeps the common case fast. */
 export type TakeRecord = (leaf: Buffer, place: ItemPlace, fields: RecordFields) => void | Promise<void>;
 
 export interface PageScanOptions {
@@ -60,7 +61,7 @@ export interface PagesInTree {
 
 /**
  * Passes the records of every leaf to `take`.
- * @param stream the plain bytes of `file` in file order
+ * @param stream the decoded bytes of `file` in file order
  * @returns the pages of the tree below `root`
  * @throws WardenError `bolt-damaged` for a damaged page of the tree
  */
@@ -71,7 +72,7 @@ export async function scanPages(stream: AsyncIterable<Buffer>, root: number, opt
   try {
     const pages = Number(meta.highWater);
     for (let id = 0; id < pages; id += 1) {
-      if (window.length < meta.pageSize && !(await window.fill(meta.pageSize))) throw damaged({ id }, 'the file ends before it');
+      if (window.length < meta.pageSize && !(await window.fill(meta.pageSize))) throw damaged({ id }, 'the file ends before this page');
       const waiting = scan.look(window, id);
       if (waiting !== undefined) await waiting;
       window.skip(meta.pageSize);
@@ -88,7 +89,10 @@ export async function scanPages(stream: AsyncIterable<Buffer>, root: number, opt
   }
 }
 
-/** The same for an inline bucket. @param offset of the bucket in the file */
+/**
+ * Like {@link scanPages}, for an inline bucket.
+ * @param offset the offset of the bucket in the file
+ */
 export async function scanInline(offset: number, length: number, options: PageScanOptions): Promise<PagesInTree> {
   const { file, meta, signal } = options;
   const page = Math.floor(offset / meta.pageSize);
@@ -127,7 +131,7 @@ class PageScan {
 
   #takeBranch(window: ByteQueue, id: number, needed: number): undefined | Promise<void> {
     const { order, pageSize } = this.#options.meta;
-    // bbolt splits such a branch, unless it has at most four children (node.go, `splitTwo`). The keys of records are short, so more fit.
+    // bbolt splits such a branch, unless it has at most four children (node.go, `splitTwo`). Record keys are short, so more than four fit in a page.
     if (needed > pageSize) return undefined;
     const table = window.peek(needed);
     this.#kinds[id] = IS_BRANCH;
@@ -216,10 +220,10 @@ class PageScan {
     return { has: (page) => (kinds[page]! & IN_TREE) !== 0 };
   }
 
-  /** Reads the page again for a precise error. */
+  /** Re-reads the page to report a precise error. */
   async #explain(id: number): Promise<never> {
     const page = await readPage(this.#asTree(id), id, this.#options.signal);
-    if (page.kind === 'branch') throw damaged(page, 'a branch that is longer than a page, which bbolt never writes');
+    if (page.kind === 'branch') throw damaged(page, 'it is a branch longer than one page, which bbolt never writes');
     leafOffsets(page);
     throw noRecord(id);
   }
@@ -242,5 +246,5 @@ function isRevisionAt(bytes: Buffer, at: number, end: number): boolean {
 }
 
 function noRecord(id: number): Error {
-  return damaged({ id, path: PATH }, 'it has an element that is not a record of etcd');
+  return damaged({ id, path: PATH }, 'it has an element that is not an etcd record');
 }

@@ -1,6 +1,6 @@
 /**
- * Reads a key index, and only the blocks that a search needs. Every value is compared with its record in the snapshot, so a
- * wrong index causes an error and never a wrong value.
+ * Reads a key index, fetching only the blocks that a lookup needs. Every value is checked against its record in the
+ * snapshot, so a wrong index causes an error, never a wrong value.
  */
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
@@ -20,13 +20,13 @@ import {
   type PlacedRevision,
 } from './format.ts';
 
-/** Far above etcd's limit of 1.5 MiB for a request. Keeps a damaged index from filling the memory. */
+/** Far above etcd's request limit of 1.5 MiB. Keeps a damaged index from exhausting memory. */
 const MAX_RECORD_LENGTH = 256 * 2 ** 20;
 
 export interface ReadIndexOptions {
-  /** The plain bytes of the index. */
+  /** The decoded index. */
   readonly index: RandomAccess & { close(): Promise<void> };
-  /** The plain snapshot. */
+  /** The decoded snapshot. */
   readonly snapshot: RandomAccess;
   readonly subject: IndexSubject;
   readonly signal: AbortSignal;
@@ -77,13 +77,13 @@ class IndexDirectory implements KeyDirectory {
 
   async value(entry: KeyEntry, revision: KeyRevision, signal: AbortSignal): Promise<Buffer> {
     const { snapshot, subject } = this.#options;
-    if (!isPlaced(revision)) throw new Error('a revision of another directory');
+    if (!isPlaced(revision)) throw new Error('the revision belongs to a different key directory');
     if (revision.tombstone) return Buffer.alloc(0);
     if (revision.recordBytes > MAX_RECORD_LENGTH) throw indexInvalid(`it contains a record of ${revision.recordBytes} bytes`, subject.id);
     const name = encodeRevision(revision);
     const bytes = await snapshot.read(revision.at, name.length + revision.recordBytes, signal);
     const value = recordAt(bytes, name, entry.key, revision);
-    if (value === undefined) throw indexInvalid(`the snapshot has another record at ${revision.at}`, subject.id);
+    if (value === undefined) throw indexInvalid(`the snapshot has a different record at offset ${revision.at}`, subject.id);
     return value;
   }
 
@@ -111,18 +111,18 @@ class IndexDirectory implements KeyDirectory {
     const bytes = await file.read(block.offset, block.length, signal);
     const [first] = decodeBlock(bytes, subject);
     if (first === undefined || Buffer.compare(first.key, block.lower) < 0)
-      throw indexInvalid(`block ${index} does not match the list`, subject.id);
+      throw indexInvalid(`block ${index} does not match the block list`, subject.id);
     return decodeBlock(bytes, subject);
   }
 
   #joined(last: PlacedEntry, next: PlacedEntry, expected: boolean): PlacedEntry {
     if (!expected || !isBefore(last.revisions.at(-1)!, next.revisions[0]!))
-      throw indexInvalid('its blocks are not in order', this.#options.subject.id);
+      throw indexInvalid('its blocks are out of order', this.#options.subject.id);
     return { key: last.key, revisions: [...last.revisions, ...next.revisions] };
   }
 }
 
-/** @returns undefined if the bytes are another record */
+/** @returns undefined if the bytes are a different record */
 function recordAt(bytes: Buffer, name: Buffer, key: Buffer, revision: PlacedRevision): Buffer | undefined {
   if (!bytes.subarray(0, name.length).equals(name)) return undefined;
   try {

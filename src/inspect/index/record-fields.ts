@@ -1,7 +1,7 @@
 /** Reads the fields of a record without copying it. */
 import { parseKeyValue } from '../../mvcc/key-value.ts';
 
-/** One object serves all records, to save memory. */
+/** One object is reused for all records, to save memory. */
 export interface RecordFields {
   /** Offsets of the key. */
   keyAt: number;
@@ -26,7 +26,8 @@ const VALUE_TAG = 0x2a;
 const LEASE_TAG = 0x30;
 
 /**
- * Reads a KeyValue between two offsets. For fields of a later etcd or in another order it uses the full parser.
+ * Reads a KeyValue between two offsets. Falls back to the full parser if fields are unknown (from a newer etcd) or out
+ * of order.
  * @returns false for invalid data, or a number above 2^53
  */
 export function readFields(bytes: Buffer, start: number, end: number, into: RecordFields): boolean {
@@ -39,7 +40,7 @@ export function readFields(bytes: Buffer, start: number, end: number, into: Reco
     // etcd writes the fields in ascending order.
     if (tag <= before) return readWhole(bytes, start, end, into);
     before = tag;
-    // The lease has 63 bits, too many for a number.
+    // A lease ID has 63 bits, too many for a JavaScript number.
     at += 1;
     if (tag === LEASE_TAG) {
       const leaseEnd = readLease(bytes, at, end, into);

@@ -10,7 +10,7 @@ import { HAS_HISTORY, HAS_LEASE, TOMBSTONE } from './format.ts';
 import type { RecordFields } from './record-fields.ts';
 
 export const ITEM_KEY = 8;
-/** Main and sub after the key. */
+/** The length of the main and sub revision that follow the key. */
 export const REVISION_BYTES = 16;
 const FIXED_LENGTH = ITEM_KEY + REVISION_BYTES + 17;
 const HISTORY_LENGTH = 16;

@@ -9,7 +9,7 @@ const SYMBOLS = 4;
 const NUMBER_BITS = 24;
 const MAX_ITEMS = 2 ** NUMBER_BITS;
 
-/** Smaller groups are compared one by one. */
+/** Groups up to this size use insertion sort. */
 const FEW = 24;
 
 export interface Sorter {
@@ -19,7 +19,7 @@ export interface Sorter {
 
 /** @param capacity maximum number of items */
 export function createSorter(capacity: number): Sorter {
-  if (capacity > MAX_ITEMS) throw new Error(`a run of ${capacity} items has more than ${MAX_ITEMS}`);
+  if (capacity > MAX_ITEMS) throw new Error(`a run of ${capacity} items exceeds the limit of ${MAX_ITEMS}`);
   const order = new Uint32Array(capacity);
   const packed = new BigUint64Array(capacity);
   // Writing the words in halves avoids a BigInt for each, which would take longer than the sort.
@@ -105,12 +105,12 @@ function sharedSymbols(bytes: Buffer, a: number, b: number, from: number): numbe
   let i = from;
   while (i < shorter && bytes[a + ITEM_KEY + i] === bytes[b + ITEM_KEY + i]) i += 1;
   if (i < shorter || aLength !== bLength) return i;
-  if (i === aLength) i += 1; // the end of both keys
+  if (i === aLength) i += 1; // Skip the end-of-key symbol of both keys.
   for (; i <= aLength + REVISION_BYTES; i += 1) if (bytes[a + ITEM_KEY + i - 1] !== bytes[b + ITEM_KEY + i - 1]) return i;
   return Number.MAX_SAFE_INTEGER;
 }
 
-/** The order of the halves depends on the byte order of the machine. */
+/** The order of the halves depends on the host's byte order. */
 function halvesOf(): readonly [low: 0 | 1, high: 0 | 1] {
   return new Uint32Array(BigUint64Array.of(1n).buffer)[0] === 1 ? [0, 1] : [1, 0];
 }

@@ -24,7 +24,7 @@ export interface VarintCursor {
   at: number;
 }
 
-/** @returns undefined for an incomplete or too large number */
+/** @returns undefined if the number is incomplete or too large */
 export function readVarint(cursor: VarintCursor): number | undefined {
   const { bytes } = cursor;
   let value = 0;

@@ -25,7 +25,7 @@ export interface IndexCounts {
   readonly keys: number;
   readonly revisions: number;
   readonly blocks: number;
-  /** Plain length of the index. */
+  /** The uncompressed length of the index. */
   readonly bytes: number;
 }
 
@@ -70,7 +70,7 @@ export class IndexWriter {
     this.#reserve(keyLength + MAX_ENTRY_OVERHEAD);
     if (this.#used === 0) {
       this.#continues = sameKey;
-      // The shortest start of the key that differs from the previous key.
+      // The shortest prefix of the key that differs from the previous key.
       this.#lower = Buffer.from(item.subarray(keyAt, keyAt + (this.#blocks === 0 ? 0 : Math.min(keyLength, shared + 1))));
       this.#writeKey(item, keyAt, keyLength, 0);
     } else if (sameKey) this.#block[this.#flagsAt]! |= MORE;
@@ -104,8 +104,8 @@ export class IndexWriter {
     let from = keyAt + keyLength;
     const main = item.readUInt32BE(from) * 2 ** 32 + item.readUInt32BE(from + 4);
     const sub = item.readUInt32BE(from + 8) * 2 ** 32 + item.readUInt32BE(from + 12);
-    // It counts the changes of one transaction.
-    if (sub > Number.MAX_SAFE_INTEGER) throw historyBroken('a transaction has more changes than are possible');
+    // The sub revision counts the changes within one transaction.
+    if (sub > Number.MAX_SAFE_INTEGER) throw historyBroken('a transaction has an impossible number of changes');
     if (main > Number.MAX_SAFE_INTEGER)
       throw new WardenError('refused', 'the database has a revision above 2^53, which a key index cannot store');
     from += REVISION_BYTES;

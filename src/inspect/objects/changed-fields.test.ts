@@ -12,7 +12,7 @@ const object = (data: JsonObject): StoredObject => ({
   data,
 });
 
-test('elements of a list are compared by their names, and fields of every write are left out', () => {
+test('list elements are compared by name, and fields that change on every write are ignored', () => {
   const before = object({
     metadata: { resourceVersion: '1', generation: 1, labels: { 'app.io/name': 'a' } },
     spec: { containers: [{ name: 'a', image: 'x:1' }, { name: 'b' }], ports: [1, 2], big: 9223372036854775807n },

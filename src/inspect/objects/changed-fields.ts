@@ -1,10 +1,10 @@
-/** Compares two versions of an object field by field. Fields that every write changes do not count. */
+/** Compares two versions of an object field by field. Ignores fields that change on every write. */
 import type { Json, StoredObject } from '../../kubernetes/types.ts';
 import { isObject } from '../../kubernetes/manifest-draft.ts';
 import { contentOf } from '../../kubernetes/sameness.ts';
 
 export interface ChangedField {
-  /** Such as `spec.template.spec.containers[web].image`. */
+  /** The field path, such as `spec.template.spec.containers[web].image`. */
   readonly path: string;
   /** Undefined if the field was added. */
   readonly before: Json | undefined;
@@ -32,7 +32,10 @@ interface Parts {
   readonly parts: ReadonlyMap<string, Json>;
 }
 
-/** Fields, or elements by their names: a container that moves in its list has not changed. */
+/**
+ * Returns the fields of an object, or list elements keyed by name, so that a container that only moves within its list
+ * counts as unchanged.
+ */
 function partsOf(value: Json | undefined): Parts | undefined {
   if (isObject(value)) return { list: false, parts: new Map(Object.entries(value)) };
   if (!Array.isArray(value)) return undefined;

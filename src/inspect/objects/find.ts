@@ -1,4 +1,4 @@
-/** Finds the key of one object, and says where else it could be. */
+/** Finds the key of one Kubernetes object, and suggests where else a missing object could be. */
 import { closest } from '../../config/suggest.ts';
 import { WardenError } from '../../errors.ts';
 import { keyOf, nearestResource, prefixOf, RESOURCES } from '../../kubernetes/resources.ts';
@@ -16,9 +16,7 @@ export interface FoundObject {
   readonly exists: boolean;
 }
 
-/**
- * @returns the key that the object would have if it does not exist; undefined if no kind has this name
- */
+/** @returns the object's key, even if the object does not exist; undefined if no kind has this name */
 export async function findObject(
   { kinds: [kind = ''], name = '', namespace = DEFAULT_NAMESPACE }: ObjectSelection,
   side: DiffSide,
@@ -41,7 +39,7 @@ export async function hasKey(side: DiffSide, key: Buffer, signal: AbortSignal): 
 const MAX_NAMESPACES = 5;
 const MAX_COMPARED = 1000;
 
-/** @param source name of the backup, the file or the cluster */
+/** @param source the name of the backup, the file or the cluster */
 export async function objectMissing(
   { resource }: FoundObject,
   { name = '', namespace = DEFAULT_NAMESPACE }: ObjectSelection,
@@ -59,21 +57,21 @@ export async function objectMissing(
     if ((own === undefined || place === namespace) && names.length < MAX_COMPARED) names.push(own ?? place);
   }
   const similar = closest(name, names);
-  const where = resource.namespaced ? ` in the namespace ${safeLine(namespace)}` : '';
+  const where = resource.namespaced ? ` in namespace ${safeLine(namespace)}` : '';
   const object = `${resource.singular} ${safeLine(name)}`;
   return new WardenError('nothing-found', `${source} has no ${object}${where}`, {
     hint:
       elsewhere.length > 0
-        ? `it is in ${elsewhere.slice(0, MAX_NAMESPACES).map(safeLine).join(', ')}${elsewhere.length > MAX_NAMESPACES ? ' and others' : ''}: add ${command('-n', elsewhere[0]!)}`
+        ? `it exists in ${elsewhere.slice(0, MAX_NAMESPACES).map(safeLine).join(', ')}${elsewhere.length > MAX_NAMESPACES ? ' and others' : ''}: add ${command('-n', elsewhere[0]!)}`
         : similar === undefined
-          ? `a backup may have it: ${command('etcd-warden', 'history', 'latest', `${resource.singular}/${name}`, ...(resource.namespaced ? ['-n', namespace] : []), '--all')}`
+          ? `a backup may contain it: ${command('etcd-warden', 'history', 'latest', `${resource.singular}/${name}`, ...(resource.namespaced ? ['-n', namespace] : []), '--all')}`
           : `a similar name: ${safeLine(similar)}`,
   });
 }
 
 export function unknownKind(text: string, source: string): WardenError {
   const nearest = nearestResource(text, RESOURCES);
-  return new WardenError('nothing-found', `${source} has no kind of Kubernetes objects with the name ${displayKey(Buffer.from(text))}`, {
-    hint: nearest === undefined ? 'use a name as in kubectl, such as deployment/web, or a whole key' : `a similar name: ${nearest}`,
+  return new WardenError('nothing-found', `${source} has no Kubernetes resource type named ${displayKey(Buffer.from(text))}`, {
+    hint: nearest === undefined ? 'use a name as in kubectl, such as deployment/web, or a full etcd key' : `a similar name: ${nearest}`,
   });
 }

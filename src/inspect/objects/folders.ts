@@ -1,4 +1,4 @@
-/** The parts of a database that hold the objects of some kinds, or of a namespace. */
+/** The key ranges of a database that hold the objects of given kinds, or of a namespace. */
 import { WardenError } from '../../errors.ts';
 import { REGISTRY } from '../../kubernetes/resources.ts';
 import type { DiffSide } from '../diff.ts';
@@ -16,8 +16,8 @@ export interface Folder {
 }
 
 /**
- * In the order of the keys.
- * @throws WardenError `nothing-found` for an unknown kind, and for data without objects of Kubernetes
+ * Returns the ranges in key order.
+ * @throws WardenError `nothing-found` for an unknown kind, and for data without Kubernetes objects
  */
 export async function foldersOf(selection: ObjectSelection, side: DiffSide, source: string, signal: AbortSignal): Promise<Folder[]> {
   await requireKubernetes(side, source, signal);
@@ -31,13 +31,13 @@ async function foldersOfAll(side: DiffSide, namespace: string | undefined, signa
   const paths = await allPaths(side, signal);
   return paths.flatMap(({ registry, path, kind, namespaced }): Folder[] => {
     if (namespace === undefined) return [{ kind, range: within(registry, path) }];
-    // The namespace itself is needed before the objects in it.
+    // The namespace must exist before the objects in it.
     if (kind === 'Namespace') return [{ kind, range: onlyKey(Buffer.from(`${registry}/${path}/${namespace}`)) }];
     return namespaced === false ? [] : [{ kind, range: within(registry, `${path}/${namespace}`) }];
   });
 }
 
-/** Of several kinds with this name, the first one with objects. */
+/** If several kinds have this name, chooses the first kind that has objects. */
 async function folderOfKind(
   text: string,
   side: DiffSide,
@@ -63,7 +63,7 @@ function within(registry: string, path: string): KeyRange {
 export async function requireKubernetes(side: DiffSide, source: string, signal: AbortSignal): Promise<void> {
   const { kubernetes, openshift } = await registriesOf(side, signal);
   if (kubernetes !== undefined || openshift) return;
-  throw new WardenError('nothing-found', `${source} has no objects of Kubernetes`, {
+  throw new WardenError('nothing-found', `${source} has no Kubernetes objects`, {
     hint: 'list the keys with `etcd-warden keys latest`',
   });
 }

@@ -1,4 +1,4 @@
-/** Finds the kinds of Kubernetes that a user names, among the built-in ones and the custom resources of the same data. */
+/** Resolves the Kubernetes kinds that a user names, among built-in kinds and the custom resources defined in the same data. */
 import { findResources, OPENSHIFT, OPENSHIFT_RESOURCES, prefixOf, REGISTRY, RESOURCES } from '../../kubernetes/resources.ts';
 import type { Resource, StoredObject } from '../../kubernetes/types.ts';
 import type { DiffSide, SideKey } from '../diff.ts';
@@ -7,7 +7,7 @@ import { registriesOf } from './registry.ts';
 
 const DEFINITIONS = RESOURCES.find(({ kind }) => kind === 'CustomResourceDefinition')!;
 
-/** What the name of a CustomResourceDefinition tells: `certificates.cert-manager.io`. */
+/** The parts of a CustomResourceDefinition name such as `certificates.cert-manager.io`. */
 interface Definition {
   readonly key: SideKey;
   readonly plural: string;
@@ -15,8 +15,8 @@ interface Definition {
 }
 
 /**
- * Yields the kind that kubectl would choose first. The definitions of custom resources can have many megabytes, so they are
- * read only if no built-in kind has this name, and the most similar ones first.
+ * Yields matching kinds, starting with the kind that kubectl would choose. CustomResourceDefinitions can total many
+ * megabytes, so they are read only if no built-in kind has this name, most similar first.
  */
 export async function* kindsNamed(text: string, side: DiffSide, signal: AbortSignal): AsyncGenerator<Resource, void, undefined> {
   const { kubernetes: registry = REGISTRY, openshift } = await registriesOf(side, signal);
@@ -66,7 +66,7 @@ async function definitionsOf(side: DiffSide, registry: string, signal: AbortSign
   return found;
 }
 
-/** Singular, plural and short names begin alike. */
+/** The singular, plural and short names of a kind usually share a prefix. */
 function sharedLength(a: string, b: string): number {
   let length = 0;
   while (length < a.length && a[length] === b[length]) length += 1;

@@ -1,4 +1,4 @@
-/** Writes stored objects of Kubernetes as manifests. Memory holds one batch of them. */
+/** Renders stored Kubernetes objects as manifests. Only one batch of objects is in memory at a time. */
 import { collectGarbage } from '../../archive/free-memory.ts';
 import { WardenError } from '../../errors.ts';
 import { decodeStored } from '../../kubernetes/decode.ts';
@@ -17,8 +17,8 @@ export interface ManifestOptions {
 }
 
 /**
- * The manifest of one object.
- * @throws WardenError `refused` for a secret, `nothing-found` for a value that is no readable object
+ * Returns the Kubernetes manifest of one object.
+ * @throws WardenError `refused` for a secret, `nothing-found` for a value that is not a readable object
  */
 export function singleManifest(key: Buffer, value: Buffer, options: ManifestOptions): string {
   const made = manifestAt(key, value, options);
@@ -34,11 +34,11 @@ export function singleManifest(key: Buffer, value: Buffer, options: ManifestOpti
         'nothing-found',
         `Kubernetes has encrypted ${name} (${safeLine(made.sealed)}), and etcd-warden cannot read it`,
         {
-          hint: 'write it back as it is, with --put --kubernetes; the API server needs the same encryption key',
+          hint: 'write it back unchanged with --put --kubernetes; the API server needs the same encryption key',
         },
       );
     case 'foreign':
-      throw new WardenError('nothing-found', `the value of ${name} is no object of Kubernetes`, { hint: 'leave out --yaml to see it' });
+      throw new WardenError('nothing-found', `the value of ${name} is not a Kubernetes object`, { hint: 'omit --yaml to print the value' });
   }
 }
 
@@ -56,7 +56,7 @@ function manifestAt(key: Buffer, value: Buffer, { asStored, showSecrets }: Manif
   return { kind: 'manifest', manifest, object: stored };
 }
 
-/** Yields the text of all objects in these folders, in an order in which `kubectl apply` succeeds. */
+/** Yields the YAML of all objects in these key ranges, in an order in which `kubectl apply` succeeds. */
 export async function* manifestsOf(
   folders: readonly Folder[],
   side: DiffSide,
@@ -83,12 +83,12 @@ export async function* manifestsOf(
   yield left.text();
 }
 
-const REASONS = { secret: 'secret (add --show-secrets)', foreign: 'not readable as an object of Kubernetes' } as const;
+const REASONS = { secret: 'secret (add --show-secrets)', foreign: 'not readable as a Kubernetes object' } as const;
 
-/** More names would make a comment that is longer than the manifests. */
+/** More names would make the comment longer than the manifests. */
 const MAX_NAMES = 100;
 
-/** Tells at the end which objects are missing. */
+/** Collects the omitted objects, for a comment at the end of the output. */
 class LeftOut {
   readonly #named = new Map<string, { count: number; readonly names: string[] }>();
   readonly #kinds = new Map<string, number>();
@@ -106,13 +106,13 @@ class LeftOut {
 
   text(): string {
     const lines = [...this.#named].flatMap(([reason, { count, names }]) => [
-      `left out because ${reason}: ${count} object${count === 1 ? '' : 's'}`,
+      `omitted, ${reason}: ${count} object${count === 1 ? '' : 's'}`,
       ...names.map((name) => `  ${name}`),
       ...(count > names.length ? [`  and ${count - names.length} more`] : []),
     ]);
     if (this.#kinds.size > 0) {
       const kinds = [...this.#kinds].map(([kind, count]) => `${count} ${kind}`).join(', ');
-      lines.push(`left out, because Kubernetes makes them again or because they had ended: ${kinds}; --as-stored shows them`);
+      lines.push(`omitted because Kubernetes recreates them or they had finished: ${kinds}; --as-stored includes them`);
     }
     return lines.map((line) => `${yamlComment(line)}\n`).join('');
   }
@@ -120,10 +120,13 @@ class LeftOut {
 
 const BATCH_KEYS = 50_000;
 const BATCH_BYTES = 8 * 2 ** 20;
-/** Reads. Decoded frames outlive the collections of young objects, because they stay in a cache for a while. */
+/**
+ * The number of reads between forced garbage collections. Decoded frames stay cached for a while, so they survive
+ * young-generation collections.
+ */
 const COLLECT_EVERY = 2000;
 
-/** Reads values in the order of the file, because a read elsewhere decodes a whole frame. Yields them in the order of the keys. */
+/** Reads values in file order, because each random read decodes an entire frame. Yields them in key order. */
 async function* valuesOf(
   keys: AsyncIterable<SideKey>,
   signal: AbortSignal,
@@ -133,7 +136,7 @@ async function* valuesOf(
   async function* flush(): AsyncGenerator<{ readonly key: Buffer; readonly value: Buffer }, void, undefined> {
     const values = new Map<SideKey, Buffer>();
     let reads = 0;
-    // A copy, because the next read can use the same buffer.
+    // Values are copied because the next read may reuse the buffer.
     for (const key of batch.toSorted((a, b) => (a.at ?? 0) - (b.at ?? 0))) {
       values.set(key, Buffer.from(await key.value(signal)));
       reads += 1;

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { JsonObject, StoredObject } from '../../kubernetes/types.ts';
 import { isMadeAgain, rankOf } from './order.ts';
 
-test('what others need comes first, and what can refuse others comes last', () => {
+test('dependencies come first, and kinds that can reject other objects come last', () => {
   const kinds = [
     'ValidatingWebhookConfiguration',
     'Discount',
@@ -23,7 +23,7 @@ test('what others need comes first, and what can refuse others comes last', () =
   ]);
 });
 
-describe('an object that Kubernetes makes again', () => {
+describe('objects that Kubernetes recreates or that have finished', () => {
   const object = (kind: string, data: JsonObject = {}, apiVersion = 'v1'): StoredObject => ({
     apiVersion,
     kind,
@@ -44,7 +44,7 @@ describe('an object that Kubernetes makes again', () => {
     object('Pod', { status: { phase: 'Succeeded' } }),
     { ...object('ConfigMap'), name: 'kube-root-ca.crt' },
     object('EndpointSlice', { metadata: { labels: { 'endpointslice.kubernetes.io/managed-by': 'endpointslice-controller.k8s.io' } } }),
-  ])('$kind', (each) => expect(isMadeAgain(each)).toBe(true));
+  ])('include a $kind', (each) => expect(isMadeAgain(each)).toBe(true));
 
   test.each([
     object('Pod', { status: { phase: 'Running' } }),
@@ -53,5 +53,5 @@ describe('an object that Kubernetes makes again', () => {
     object('Node', {}, 'longhorn.io/v1beta2'),
     object('EndpointSlice'),
     object('Endpoints'),
-  ])('but not each $kind', (each) => expect(isMadeAgain(each)).toBe(false));
+  ])('do not include every $kind', (each) => expect(isMadeAgain(each)).toBe(false));
 });

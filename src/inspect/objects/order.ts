@@ -1,8 +1,8 @@
-/** In which order `kubectl apply` succeeds, and which objects Kubernetes makes itself. */
+/** The order in which `kubectl apply` succeeds, and the objects that Kubernetes creates itself. */
 import { isObject, listOf, textOf } from '../../kubernetes/manifest-draft.ts';
 import type { Json, JsonObject, StoredObject } from '../../kubernetes/types.ts';
 
-/** What others need comes first. */
+/** Dependencies come first. */
 const FIRST = [
   'Namespace',
   'CustomResourceDefinition',
@@ -38,7 +38,7 @@ const FIRST = [
   'Ingress',
 ] as const;
 
-/** These can refuse other objects while their servers do not run yet. */
+/** These kinds can reject other objects while their backing services are not running yet. */
 const LAST = [
   'ValidatingAdmissionPolicy',
   'ValidatingAdmissionPolicyBinding',
@@ -59,7 +59,7 @@ export function rankOf(kind: string | undefined): number {
   return RANKS.get(kind ?? '') ?? 0;
 }
 
-/** Records of the past, and of nodes and addresses that report themselves. */
+/** Records of past events, and of nodes and addresses that register themselves. */
 const MADE_BY_KUBERNETES: ReadonlySet<string> = new Set([
   'Event',
   'Lease',
@@ -74,13 +74,10 @@ const MADE_BY_KUBERNETES: ReadonlySet<string> = new Set([
   'ComponentStatus',
 ]);
 
-/** Groups whose controllers make their objects anew. */
+/** API groups whose controllers recreate the objects that they own. */
 const CONTROLLERS: ReadonlySet<string> = new Set(['v1', 'apps/v1', 'batch/v1']);
 
-/**
- * Whether an object should not be applied together with all others, because Kubernetes makes it again, or because a job that
- * has ended would run again.
- */
+/** Whether a bulk apply should skip an object, because Kubernetes recreates it or because a finished job would run again. */
 export function isMadeAgain({ kind, name, apiVersion, data }: StoredObject): boolean {
   if (MADE_BY_KUBERNETES.has(kind) && isOfKubernetes(apiVersion)) return true;
   const metadata = objectOf(data['metadata']);
@@ -102,7 +99,7 @@ export function isMadeAgain({ kind, name, apiVersion, data }: StoredObject): boo
   }
 }
 
-/** Custom resources can have kinds of the same name, such as `Node` of Longhorn. */
+/** A custom resource can share its kind name with a built-in kind, as Longhorn's `Node` does. */
 function isOfKubernetes(apiVersion: string): boolean {
   return !apiVersion.includes('.') || apiVersion.split('/')[0]!.endsWith('.k8s.io');
 }

@@ -1,15 +1,15 @@
-/** Shows stored objects of Kubernetes as text. Loaded only for values that need it, because the table of fields is large. */
+/** Renders stored Kubernetes objects as text. Loaded lazily, because the field table is large. */
 import { decodeStored } from '../../kubernetes/decode.ts';
 import type { JsonObject, StoredObject } from '../../kubernetes/types.ts';
 import { yamlOf } from '../../kubernetes/yaml.ts';
 
-/** @returns undefined for other values, and for those that Kubernetes has encrypted */
+/** @returns undefined for a value that is not an object, or that Kubernetes has encrypted */
 export function readObject(value: Buffer): StoredObject | undefined {
   const stored = decodeStored(value);
   return stored?.sealed === undefined ? stored : undefined;
 }
 
-/** As `kubectl get -o yaml`, which hides who manages which field. */
+/** Formats like `kubectl get -o yaml`, which hides managedFields. */
 export function objectLines(data: JsonObject): string[] {
   const { metadata } = data;
   const { managedFields: _hidden, ...shown } = (metadata ?? {}) as JsonObject;

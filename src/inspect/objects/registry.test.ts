@@ -9,7 +9,7 @@ import { registriesOf } from './registry.ts';
 const { signal } = new AbortController();
 const OBJECT = configMapValue('shop', 'x', {});
 
-/** All keys have the value of an object, unless they come with another one. */
+/** Every key gets a Kubernetes object as its value, unless a value is given. */
 function sideOf(...keys: readonly (string | readonly [key: string, value: string])[]): DiffSide {
   const entries = keys
     .map((entry) => (typeof entry === 'string' ? ([entry, OBJECT] as const) : ([entry[0], Buffer.from(entry[1])] as const)))
@@ -24,30 +24,34 @@ function sideOf(...keys: readonly (string | readonly [key: string, value: string
 
 describe('the prefix of an API server', () => {
   test.each([
-    ['Kubernetes', ['/registry/pods/shop/a'], { kubernetes: '/registry', openshift: false }],
-    ['OpenShift', ['/kubernetes.io/pods/shop/a', '/openshift.io/routes/shop/a'], { kubernetes: '/kubernetes.io', openshift: true }],
-    ['a prefix of its own', [['/app/a', 'x'], '/k8s/pods/shop/a'], { kubernetes: '/k8s', openshift: false }],
-    ['a longer prefix', ['/clusters/prod/deployments/shop/a'], { kubernetes: '/clusters/prod', openshift: false }],
-    ['no prefix', ['/configmaps/shop/a'], { kubernetes: '', openshift: false }],
+    ['is found for Kubernetes', ['/registry/pods/shop/a'], { kubernetes: '/registry', openshift: false }],
     [
-      'custom resources first',
+      'is found for OpenShift',
+      ['/kubernetes.io/pods/shop/a', '/openshift.io/routes/shop/a'],
+      { kubernetes: '/kubernetes.io', openshift: true },
+    ],
+    ['is found if it is a custom prefix', [['/app/a', 'x'], '/k8s/pods/shop/a'], { kubernetes: '/k8s', openshift: false }],
+    ['is found if it has several segments', ['/clusters/prod/deployments/shop/a'], { kubernetes: '/clusters/prod', openshift: false }],
+    ['is found if it is empty', ['/configmaps/shop/a'], { kubernetes: '', openshift: false }],
+    [
+      'is found if custom resources sort first',
       [['/k8s/acme.example.com/orders/shop/a', '{"kind":"Order"}'], '/k8s/namespaces/shop'],
       { kubernetes: '/k8s', openshift: false },
     ],
     [
-      'another program with such names',
+      'is not found for another application with similar key names',
       [
         ['/app/secrets/prod/db', '{"password":"x"}'],
         ['x', 'y'],
       ],
       { kubernetes: undefined, openshift: false },
     ],
-    ['nothing', [], { kubernetes: undefined, openshift: false }],
+    ['is not found in an empty database', [], { kubernetes: undefined, openshift: false }],
   ] as const)('%s', async (_, keys, found) => {
     expect(await registriesOf(sideOf(...keys), signal)).toEqual(found);
   });
 
-  test('leads to objects, and to all of a namespace', async () => {
+  test('is used to find single objects and all objects of a namespace', async () => {
     const side = sideOf('/kubernetes.io/configmaps/shop/a', '/openshift.io/routes/shop/web', '/kubernetes.io/pods/other/a');
     expect((await findObject({ kinds: ['cm'], name: 'a', namespace: 'shop' }, side, signal))?.key.toString()).toBe(
       '/kubernetes.io/configmaps/shop/a',

@@ -1,6 +1,6 @@
 /**
- * Finds out where the API servers of some data store their objects: Kubernetes below `/registry`, OpenShift below `/kubernetes.io` and
- * `/openshift.io` (storagePrefix in its configuration), and others below any `--etcd-prefix`.
+ * Detects the prefix under which API servers store their objects: `/registry` for Kubernetes, `/kubernetes.io` and
+ * `/openshift.io` for OpenShift (storagePrefix in its configuration), or any custom `--etcd-prefix`.
  */
 import { OPENSHIFT, OPENSHIFT_KUBERNETES, REGISTRY, resourceOfKey, RESOURCES } from '../../kubernetes/resources.ts';
 import { isSealed } from '../../mvcc/kubernetes.ts';
@@ -9,13 +9,13 @@ import { isKubernetesProtobuf } from '../display/kubernetes.ts';
 import { afterPrefix, prefixRange } from '../range.ts';
 
 export interface Registries {
-  /** Without a slash at the end. Undefined if there are no objects of Kubernetes. */
+  /** The prefix without a trailing slash. Undefined if there are no Kubernetes objects. */
   readonly kubernetes: string | undefined;
-  /** There are objects of OpenShift's own API server. */
+  /** Whether the data contains objects of the OpenShift API server. */
   readonly openshift: boolean;
 }
 
-/** Folders at the top. More would make a search in other data slow. */
+/** The number of top-level prefixes to check. More would slow down the search in non-Kubernetes data. */
 const MAX_FOLDERS = 50;
 
 const known = new WeakMap<DiffSide, Registries>();
@@ -49,7 +49,10 @@ async function findRegistry(side: DiffSide, signal: AbortSignal): Promise<string
   return undefined;
 }
 
-/** An API server has a namespace at least, and its first key may be one of a custom resource in JSON, as other programs store it. */
+/**
+ * The first key of an API server may be a custom resource in JSON, which looks like the data of other applications. In
+ * that case the check relies on every API server having at least one namespace.
+ */
 async function registryAbove(first: SideKey, side: DiffSide, signal: AbortSignal): Promise<string | undefined> {
   const { key } = first;
   const parts = key.toString().split('/');

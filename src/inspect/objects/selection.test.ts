@@ -8,7 +8,7 @@ test.each([
   [['deploy,cm'], ['deploy', 'cm'], undefined],
   [['clusterrole/system:node'], ['clusterrole'], 'system:node'],
   [[], [], undefined],
-] as const)('%j is a name as in kubectl', (words, kinds, name) =>
+] as const)('%j is parsed as in kubectl', (words, kinds, name) =>
   expect(parseSelection(words, 'shop')).toEqual({ kinds, name, namespace: 'shop' }),
 );
 
@@ -20,4 +20,4 @@ test.each([
   [['a', 'b', 'c']],
   [['deploy,cm/web']],
   [['']],
-] as const)('%j is none', (words) => expect(parseSelection(words, undefined)).toBeUndefined());
+] as const)('%j is not a kubectl-style name', (words) => expect(parseSelection(words, undefined)).toBeUndefined());

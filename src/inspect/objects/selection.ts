@@ -1,6 +1,6 @@
-/** Objects of Kubernetes as kubectl names them: `deployment/web`, `deployment web`, `configmaps` or `deploy,cm`. */
+/** Selects Kubernetes objects as kubectl does: `deployment/web`, `deployment web`, `configmaps` or `deploy,cm`. */
 export interface ObjectSelection {
-  /** As typed; empty for all kinds. */
+  /** The kinds as the user typed them; empty for all kinds. */
   readonly kinds: readonly string[];
   /** Undefined for all objects of these kinds. */
   readonly name: string | undefined;
@@ -11,7 +11,7 @@ export interface ObjectSelection {
 /** The namespace that kubectl uses by default. */
 export const DEFAULT_NAMESPACE = 'default';
 
-/** @returns undefined if the words cannot be names of Kubernetes, such as `/app/settings` */
+/** @returns undefined if the arguments cannot be Kubernetes names, such as `/app/settings` */
 export function parseSelection(words: readonly string[], namespace: string | undefined): ObjectSelection | undefined {
   const [first, second, ...more] = words.map((word) => word.trim());
   if (first === undefined) return { kinds: [], name: undefined, namespace };

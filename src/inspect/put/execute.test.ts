@@ -8,7 +8,7 @@ import type { PutPlan } from './types.ts';
 const KEYS = Array.from({ length: 250 }, (_, at) => ({ key: `/k/${1000 + at}`, main: at + 2, value: `value ${at}` }));
 const directory = memoryDirectory(KEYS);
 const signal = new AbortController().signal;
-const TIMEOUT = new WardenError('timeout', 'no answer');
+const TIMEOUT = new WardenError('timeout', 'no response');
 
 function planFor(live: MemoryKeys): Promise<PutPlan> {
   return planPut({ directory, live, range: {}, at: 1000n, withLease: false, preview: () => '', signal });
@@ -61,7 +61,7 @@ describe('putting keys back', () => {
     expect(live.keys.get('/k/1002')?.value.toString()).toBe('appeared');
   });
 
-  test('reads the keys again after a lost answer, and does not repeat a finished transaction', async () => {
+  test('re-reads the keys after a lost response, and does not retry a committed transaction', async () => {
     const live = memoryKeys();
     const plan = await planFor(live);
     let round = 0;
@@ -74,7 +74,7 @@ describe('putting keys back', () => {
     expect(live.transactions.map((puts) => puts.length)).toEqual([100, 100, 50]);
   });
 
-  test('repeats a lost request', async () => {
+  test('retries a lost request', async () => {
     const live = memoryKeys();
     const plan = await planFor(live);
     let round = 0;
@@ -84,7 +84,7 @@ describe('putting keys back', () => {
     expect(holdsAll(live)).toBe(true);
   });
 
-  test('does not put a key twice if its answer was lost and another client deleted it', async () => {
+  test('does not put a key twice if the response was lost and another client deleted it', async () => {
     const live = memoryKeys();
     live.set('/k/1000', 'old');
     const plan = await planFor(live);
@@ -100,14 +100,14 @@ describe('putting keys back', () => {
     expect(live.keys.has('/k/1000')).toBe(false);
   });
 
-  test('stops when answers stay away, and names keys that may have been put; a second run does the rest', async () => {
+  test('stops when responses keep getting lost, and names keys that may have been put; a rerun puts the rest', async () => {
     const live = memoryKeys();
     let lostAnswers = true;
     live.before = () => (lostAnswers && live.transactions.length > 1 ? { outcome: 'unclear', error: TIMEOUT } : undefined);
     const executed = await execute(live, await planFor(live));
     expect(counts(executed)).toEqual({ put: 100, failed: 100, 'not-tried': 50 });
     expect(executed.stopped).toBe(TIMEOUT);
-    expect(executed.puts[100]?.reason).toBe('it may have been put: no answer');
+    expect(executed.puts[100]?.reason).toBe('it may have been put: no response');
     lostAnswers = false;
     const again = await planFor(live);
     expect(again).toMatchObject({ same: 100 });
@@ -115,11 +115,11 @@ describe('putting keys back', () => {
     expect(holdsAll(live)).toBe(true);
   });
 
-  test('stops if it cannot read the keys after a lost answer', async () => {
+  test('stops if it cannot read the keys after a lost response', async () => {
     const live = memoryKeys();
     const plan = await planFor(live);
     live.before = () => ({ outcome: 'unclear', error: TIMEOUT });
-    const executed = await execute({ ...live, read: () => Promise.reject(new WardenError('no-quorum', 'nobody leads')) }, plan);
+    const executed = await execute({ ...live, read: () => Promise.reject(new WardenError('no-quorum', 'no leader')) }, plan);
     expect(counts(executed)).toEqual({ failed: 100, 'not-tried': 150 });
     expect(executed.stopped).toBe(TIMEOUT);
   });
@@ -128,13 +128,13 @@ describe('putting keys back', () => {
     const live = memoryKeys();
     const plan = await planFor(live);
     live.set('/k/1000', 'newer');
-    const silent = new WardenError('no-quorum', 'nobody leads');
+    const silent = new WardenError('no-quorum', 'no leader');
     const executed = await execute({ ...live, read: () => Promise.reject(silent) }, plan);
     expect(counts(executed)).toEqual({ 'not-tried': 250 });
     expect(executed.stopped).toBe(silent);
   });
 
-  test('stops with the reason when etcd refuses', async () => {
+  test('stops with the reason when etcd rejects the transaction', async () => {
     const live = memoryKeys();
     const plan = await planFor(live);
     const denied = new WardenError('permission-denied', 'not allowed');
@@ -145,7 +145,7 @@ describe('putting keys back', () => {
     expect(odd.stopped).toMatchObject({ code: 'failed', message: 'odd' });
   });
 
-  test('finds out which keys etcd has put although it reported NOSPACE', async () => {
+  test('determines which keys etcd has put although it reported NOSPACE', async () => {
     const live = memoryKeys();
     const plan = await planFor(live);
     const full = new WardenError('no-space', 'database space exceeded');
@@ -184,14 +184,14 @@ describe('putting keys back', () => {
   test('gives up on a key that other clients keep changing', async () => {
     const live = memoryKeys();
     const plan = await planFor(live);
-    // The change that failed the condition is gone when the keys are read again.
+    // The change that failed the condition is no longer visible when the keys are re-read.
     live.before = () => ({ outcome: 'changed' });
     const executed = await execute(live, { ...plan, changes: plan.changes.slice(0, 2) });
     expect(counts(executed)).toEqual({ conflict: 2 });
     expect(live.transactions).toHaveLength(4);
   });
 
-  test('stops between two batches on a signal', async () => {
+  test('stops between batches when the signal is aborted', async () => {
     const live = memoryKeys();
     const stop = new AbortController();
     const executed = await execute(live, await planFor(live), { signal: stop.signal, onProgress: () => stop.abort() });

@@ -1,14 +1,14 @@
 /**
- * Puts keys back in batches. Each batch is a transaction that fails if one of its keys has changed since planning. After an
- * uncertain result the keys are read again, so that nothing is written twice. The user may simply run the command again
- * after an interruption: finished keys are equal then.
+ * Puts keys back in batches. Each batch is a transaction that fails if any of its keys has changed since planning.
+ * After an uncertain result the keys are re-read, so that nothing is written twice. An interrupted command is safe to
+ * rerun: the keys that were already written compare as equal.
  */
 import { asError, WardenError } from '../../errors.ts';
 import { keyText, refusedForSize, type ConditionalPut, type KeysClient } from '../../etcd/keys.ts';
 import type { KeyDirectory } from '../types.ts';
 import type { Change, Put } from './types.ts';
 
-/** How often to send a batch if its answers are lost or other clients change its keys. */
+/** The number of times a batch is sent if responses are lost or other clients change its keys. */
 const TRIES = 4;
 /** etcd accepts 128 operations (--max-txn-ops). Conditions do not count. */
 export const MAX_OPERATIONS = 100;
@@ -22,14 +22,14 @@ export interface ExecuteRequest {
   readonly directory: KeyDirectory;
   readonly live: Pick<KeysClient, 'read' | 'put'>;
   readonly onProgress?: ((done: number) => void) | undefined;
-  /** Stops the work between two batches. A running transaction still finishes. */
+  /** Stops execution between batches. A transaction in flight still completes. */
   readonly signal: AbortSignal;
 }
 
 export interface Executed {
-  /** One for each change, in the same order. */
+  /** One result per change, in the same order. */
   readonly puts: readonly Put[];
-  /** The error that stopped the work early. */
+  /** The error that stopped execution early. */
   readonly stopped: WardenError | undefined;
 }
 
@@ -57,7 +57,7 @@ class Execution {
     this.#request = request;
   }
 
-  /** @returns the error that ends all work */
+  /** @returns the error that stops the entire execution */
   async run(batch: readonly Change[]): Promise<WardenError | undefined> {
     let puts: Puts;
     try {
@@ -67,7 +67,7 @@ class Execution {
     }
     let left = batch;
     let failure: WardenError | undefined;
-    // After a lost answer, equal keys may be the work of this run.
+    // After a lost response, keys that are equal may have been written by this run.
     let maybePut = false;
     for (let attempt = 1; left.length > 0 && attempt <= TRIES; attempt++) {
       const result = await this.#send(left, puts);
@@ -77,7 +77,7 @@ class Execution {
           const middle = left.length >> 1;
           return (await this.run(left.slice(0, middle))) ?? (await this.run(left.slice(middle)));
         }
-        this.#set(left, 'failed', `larger than this etcd accepts (--max-request-bytes): ${result.message}`);
+        this.#set(left, 'failed', `exceeds etcd's request size limit (--max-request-bytes): ${result.message}`);
         return undefined;
       }
       if (result.outcome === 'put') {
@@ -98,8 +98,8 @@ class Execution {
   }
 
   /**
-   * After NOSPACE the keys are read again: the member that exceeds its quota answers with an error, but still carries out
-   * the transaction (etcd's quotaApplierV3).
+   * After NOSPACE the keys are re-read: the member that exceeds its quota responds with an error, but still applies the
+   * transaction (etcd's quotaApplierV3).
    */
   async #refused(changes: readonly Change[], puts: Puts, refusal: WardenError): Promise<WardenError> {
     let left = changes;
@@ -124,14 +124,14 @@ class Execution {
   async #send(changes: readonly Change[], puts: Puts): Promise<Awaited<ReturnType<KeysClient['put']>> | WardenError> {
     const transaction = changes.flatMap((change) => puts.get(change) ?? []);
     try {
-      // Without the signal, so that Ctrl-C does not hide the result of a running transaction.
+      // No signal is passed, so that Ctrl-C cannot hide the result of a transaction in flight.
       return await this.#request.live.put(transaction, undefined);
     } catch (error) {
       return wardenError(error);
     }
   }
 
-  /** @returns the changes whose live keys are still the same as during planning */
+  /** @returns the changes whose live keys are unchanged since planning */
   async #readAgain(changes: readonly Change[], puts: Puts, maybePut: boolean): Promise<readonly Change[]> {
     const keys = changes.map(({ entry }) => entry.key);
     const found = await this.#request.live.read(keys, undefined);
@@ -176,7 +176,7 @@ export interface Sized {
   readonly valueBytes: number;
 }
 
-/** The key is in the condition and in the operation. */
+/** The key counts twice: once in the condition and once in the operation. */
 export function requestBytes({ keyBytes, valueBytes }: Sized): number {
   return 2 * keyBytes + valueBytes + OVERHEAD;
 }

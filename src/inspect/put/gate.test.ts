@@ -35,7 +35,7 @@ describe('checks before keys are put back', () => {
     expect(clusterProblem(view({ alarms: [{ type: 'CORRUPT', memberId: 0n }] }), BACKUP, NOTHING)).toMatchObject({ code: 'refused' });
   });
 
-  test('refuse another cluster, or warn of it if the user accepts it', () => {
+  test('refuse a different cluster, or warn about it if the user accepts it', () => {
     const other = view({ clusterId: 0xdefn });
     expect(clusterProblem(other, BACKUP, NOTHING)).toMatchObject({
       code: 'refused',
@@ -78,10 +78,10 @@ describe('checks before keys are put back', () => {
     expect(warningsOf(leases, view(), { ...BACKUP, suspect: 'members disagreed' }, { withLease: true, same: SAME })).toEqual([
       'the backup is suspect: members disagreed',
       '2 keys had a lease in the backup and will have none; --with-lease restores leases',
-      '1 key of etcd-warden itself, such as its lock, will not be put back',
-      '3 keys will have no lease, because the lease in the backup has ended',
-      '1 key will be deleted when the lease in the live cluster ends',
-      'keys with a restored lease will be deleted when it ends',
+      '1 key belonging to etcd-warden, such as its lock, will not be put back',
+      '3 keys will have no lease, because the lease in the backup has expired',
+      '1 key will be deleted when the lease in the live cluster expires',
+      'keys with a restored lease will be deleted when that lease expires',
     ]);
   });
 });

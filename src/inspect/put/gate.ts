@@ -8,9 +8,9 @@ import type { OpenedSnapshot } from '../types.ts';
 import type { PutPlan } from './types.ts';
 
 export interface Permissions {
-  /** Put keys into another cluster than that of the backup. */
+  /** Allows putting keys into a cluster other than the backup's. */
   readonly acceptCluster: boolean;
-  /** Put keys of a Kubernetes API server. */
+  /** Allows putting the keys of a Kubernetes API server. */
   readonly kubernetes: boolean;
 }
 
@@ -19,30 +19,34 @@ export function clusterProblem(view: ClusterView, backup: Backup | undefined, { 
   if (!view.quorum)
     return new WardenError('no-quorum', `cluster ${live} has no quorum and accepts no writes`, { hint: 'see `etcd-warden status`' });
   if (view.alarms.some(({ type }) => type === 'CORRUPT'))
-    return new WardenError('refused', 'the CORRUPT alarm of etcd is armed: the members differ, so new writes may be lost', {
-      hint: 'replace the wrong member, then disarm the alarm',
+    return new WardenError('refused', 'the etcd CORRUPT alarm is active: the members have diverged, so new writes may be lost', {
+      hint: 'replace the corrupt member, then disarm the alarm',
     });
   if (view.alarms.some(({ type }) => type === 'NOSPACE'))
-    return new WardenError('refused', 'the NOSPACE alarm of etcd is armed: etcd accepts no writes', {
+    return new WardenError('refused', 'the etcd NOSPACE alarm is active: etcd accepts no writes', {
       hint: 'compact, defragment and disarm the alarm first',
     });
   const from = clusterOfBackup(backup);
   if (from === undefined || from === live || acceptCluster) return undefined;
   return new WardenError('refused', differentClusters(from, live), {
-    hint: 'check --endpoints; if they are right, for example after a restore, add --accept-cluster',
+    hint: 'check --endpoints; if they are correct, for example after a restore, add --accept-cluster',
   });
 }
 
-/** For a backup and a cluster with the same id. */
+/** Checks a backup and a cluster that have the same cluster ID. */
 export function historyProblem(
   same: SameEtcd,
   { name, backup }: Pick<OpenedSnapshot, 'name' | 'backup'>,
   { acceptCluster }: Permissions,
 ): WardenError | undefined {
   if (same.kind !== 'other' || acceptCluster || clusterOfBackup(backup) === undefined) return undefined;
-  return new WardenError('refused', `${name} and the endpoints have the same cluster id but belong to different etcds: ${same.why}`, {
-    hint: 'check --endpoints; if they are right, add --accept-cluster',
-  });
+  return new WardenError(
+    'refused',
+    `${name} and the endpoints have the same cluster ID but belong to different etcd clusters: ${same.why}`,
+    {
+      hint: 'check --endpoints; if they are correct, add --accept-cluster',
+    },
+  );
 }
 
 export function keysProblem({ kubernetes: { keys } }: PutPlan, { kubernetes }: Permissions): WardenError | undefined {
@@ -52,7 +56,7 @@ export function keysProblem({ kubernetes: { keys } }: PutPlan, { kubernetes }: P
   });
 }
 
-/** The manifest of an imported snapshot has the cluster id 0. */
+/** The manifest of an imported snapshot has cluster ID 0. */
 function clusterOfBackup(backup: Backup | undefined): string | undefined {
   const id = backup?.manifest.clusterId;
   return id === '0' ? undefined : id;
@@ -78,8 +82,11 @@ export function warningsOf(
   const warnings: readonly (readonly [applies: boolean, text: string])[] = [
     [from === undefined, `the snapshot does not name its cluster; the endpoints belong to cluster ${live}`],
     [from !== undefined && from !== live, differentClusters(from ?? '', live)],
-    [from === live && same.kind === 'other', 'the backup and the endpoints have the same cluster id but belong to different etcds'],
-    [from === live && same.kind === 'unknown', 'the backup may be from another etcd: all compared keys have changed since'],
+    [from === live && same.kind === 'other', 'the backup and the endpoints have the same cluster ID but belong to different etcd clusters'],
+    [
+      from === live && same.kind === 'unknown',
+      'the backup may be from a different etcd cluster: all compared keys have changed since the backup',
+    ],
     [backup?.suspect !== undefined, `the backup is suspect: ${backup?.suspect}`],
     [kubernetes.keys > 0, `Kubernetes: ${KUBERNETES}`],
     [
@@ -87,10 +94,10 @@ export function warningsOf(
       `the API server has encrypted ${kubernetes.encrypted} of the values. It can read them only with the same EncryptionConfiguration and keys`,
     ],
     [keptOutLeases > 0, `${count(keptOutLeases)} had a lease in the backup and will have none; --with-lease restores leases`],
-    [own > 0, `${count(own)} of etcd-warden itself, such as its lock, will not be put back`],
-    [goneLeases > 0, `${count(goneLeases)} will have no lease, because the lease in the backup has ended`],
-    [leased > 0, `${count(leased)} will be deleted when the lease in the live cluster ends`],
-    [newLeases, 'keys with a restored lease will be deleted when it ends'],
+    [own > 0, `${count(own)} belonging to etcd-warden, such as its lock, will not be put back`],
+    [goneLeases > 0, `${count(goneLeases)} will have no lease, because the lease in the backup has expired`],
+    [leased > 0, `${count(leased)} will be deleted when the lease in the live cluster expires`],
+    [newLeases, 'keys with a restored lease will be deleted when that lease expires'],
   ];
   return warnings.filter(([applies]) => applies).map(([, text]) => text);
 }

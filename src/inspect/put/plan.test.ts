@@ -75,7 +75,7 @@ describe('planning to put keys back', () => {
     expect(without.changes.map(({ lease }) => lease)).toEqual([0n, 0n]);
     const withLease = await plan(live, { directory, withLease: true });
     expect(withLease).toMatchObject({ keptOutLeases: 0, goneLeases: 1, same: 0 });
-    // The third key differs only in its lease, which the user asked for.
+    // The third key differs only in its lease, which the user requested.
     expect(withLease.changes.map(({ lease }) => lease)).toEqual([0x7fffffffffffffffn, 0n, 0x7fffffffffffffffn]);
   });
 

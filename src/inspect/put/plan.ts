@@ -1,4 +1,4 @@
-/** Compares keys of a backup with a live cluster and lists the changes of putting them back. Writes nothing. */
+/** Compares the keys of a backup with a live cluster and lists the changes that putting them back would make. Writes nothing. */
 import { WardenError } from '../../errors.ts';
 import type { KeysClient, LiveKey } from '../../etcd/keys.ts';
 import { keyText } from '../../etcd/keys.ts';
@@ -8,16 +8,16 @@ import { liveAt } from '../state.ts';
 import type { KeyDirectory, KeyEntry, KeyRange, KeyRevision } from '../types.ts';
 import type { Change, PutPlan } from './types.ts';
 
-/** All changes are held in memory, and the user must review them. For more changes, a restore is the better way. */
+/** All changes are held in memory, and the user must review them. Beyond this limit, a full restore is the better choice. */
 const MAX_CHANGES = 100_000;
-/** The values of so many keys are in memory at once. */
+/** The number of keys whose values are in memory at a time. */
 const KEYS_AT_A_TIME = 16;
 
 export interface PlanRequest {
   readonly directory: KeyDirectory;
   readonly live: Pick<KeysClient, 'read' | 'leaseLives'>;
   readonly range: KeyRange;
-  /** Put back the state of this revision. */
+  /** The revision whose state is put back. */
   readonly at: bigint;
   readonly withLease: boolean;
   /** Whether a key belongs to etcd-warden. Such keys are never put back. */
@@ -63,7 +63,7 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
     }
     if (changes.length >= maxChanges) {
       throw new WardenError('refused', `more than ${maxChanges} keys would change`, {
-        hint: 'nothing was written; use longer prefixes one after the other, or restore the whole backup',
+        hint: 'nothing was written; put back longer prefixes one at a time, or restore the entire backup',
       });
     }
     if (revision.lease !== 0n && lease === 0n) plan[withLease ? 'goneLeases' : 'keptOutLeases'] += 1;
@@ -92,7 +92,7 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
       plan.own += 1;
       continue;
     }
-    // The directory reuses the buffer for the next value.
+    // The key directory reuses the buffer for the next value.
     batch.push({ entry, revision, value: Buffer.from(await directory.value(entry, revision, signal)) });
     if (batch.length >= KEYS_AT_A_TIME) await compareBatch();
   }
@@ -101,9 +101,9 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
 }
 
 /**
- * A changed key keeps its live lease, unless the user asked for that of the backup. Without a lease, a lock or a
- * registration would never end.
- * @param lease that of the backup, if it is to be used; 0n = none
+ * A changed key keeps its live lease, unless the user requested the lease from the backup. Without a lease, a lock or a
+ * registration would never expire.
+ * @param lease the lease from the backup, if it is to be used; otherwise 0n
  * @returns undefined if the live key is equal
  */
 function changeOf({ entry, revision, value }: BackupKey, live: LiveKey | undefined, lease: bigint): Omit<Change, 'preview'> | undefined {
@@ -120,7 +120,7 @@ function changeOf({ entry, revision, value }: BackupKey, live: LiveKey | undefin
   };
 }
 
-/** The lease of the key after the change; 0n = none. */
+/** The key's lease after the change; 0n means no lease. */
 export function leaseAfter({ lease, liveLease }: Change): bigint {
   return lease === 'keep' ? liveLease : lease;
 }

@@ -1,4 +1,4 @@
-/** Putting keys of a backup back to a live cluster. */
+/** Types for putting keys from a backup back into a live cluster. */
 import type { KeyEntry, KeyRevision } from '../types.ts';
 
 /** A key that differs between the backup and the live cluster. */
@@ -7,29 +7,29 @@ export interface Change {
   readonly entry: KeyEntry;
   /** The revision to put back. */
   readonly revision: KeyRevision;
-  /** Mod revision of the live key during planning; 0n = the key did not exist. */
+  /** The mod revision of the live key at planning time; 0n if the key did not exist. */
   readonly liveModRevision: bigint;
   readonly liveBytes: number;
-  /** 0n = none. */
+  /** 0n means no lease. */
   readonly liveLease: bigint;
-  /** The lease for the key; 0n = none, `keep` = that of the live key. */
+  /** The lease to attach: 0n for none, or `keep` for the lease of the live key. */
   readonly lease: bigint | 'keep';
   /** Describes the change in one line, with masked secrets. */
   readonly preview: string;
 }
 
 export interface PutPlan {
-  /** In the order of the keys. */
+  /** The changes in key order. */
   readonly changes: readonly Change[];
   /** Number of equal keys. */
   readonly same: number;
-  /** Changes of keys of an API server, and how many of these have an encrypted value. */
+  /** The number of changes to API server keys, and how many of those keys have an encrypted value. */
   readonly kubernetes: { readonly keys: number; readonly encrypted: number };
-  /** Changes that drop the lease of the backup, because the user did not ask for leases. */
+  /** The number of changes that drop the backup's lease because the user did not request leases. */
   readonly keptOutLeases: number;
-  /** Changes that drop the lease of the backup, because this lease has ended. */
+  /** The number of changes that drop the backup's lease because it has expired. */
   readonly goneLeases: number;
-  /** Keys of etcd-warden itself, which are not put back. */
+  /** The number of etcd-warden's own keys, which are not put back. */
   readonly own: number;
 }
 
@@ -38,7 +38,7 @@ export interface Put {
   readonly change: Change;
   /**
    * `already-there`: the live key already had this value. `conflict`: another client changed the key after planning.
-   * `not-tried`: an earlier failure or a signal ended the work.
+   * `not-tried`: an earlier failure or a signal stopped execution.
    */
   readonly outcome: 'put' | 'already-there' | 'conflict' | 'failed' | 'not-tried';
   readonly reason?: string;

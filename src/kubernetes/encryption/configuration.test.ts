@@ -37,7 +37,7 @@ describe('an encryption configuration', () => {
     expect(namesFor(resource)).toEqual(names);
   });
 
-  test('joins rules for the same resource, in their order', () => {
+  test('merges rules for the same resource in order', () => {
     const rule = (name: string) => ({ resources: ['secrets'], providers: [{ aescbc: { keys: [{ name, secret: LONG }] } }] });
     const text = JSON.stringify({ kind: 'EncryptionConfiguration', resources: [rule('new'), rule('old')] });
     expect(mayBeConfiguration(text)).toBe(true);
@@ -52,9 +52,9 @@ describe('an encryption configuration', () => {
   });
 
   test.each([
-    ['kind: ConfigMap', /no object of the kind EncryptionConfiguration/],
+    ['kind: ConfigMap', /no object of kind EncryptionConfiguration/],
     ['kind: EncryptionConfiguration\nresources: []', /resources must be a list/],
-    ['kind: EncryptionConfiguration\n: [', /no valid YAML/],
+    ['kind: EncryptionConfiguration\n: [', /not valid YAML/],
     [
       YAML.replace(LONG!, SHORT!.slice(0, 8)),
       /the secret of resources\[1\].providers\[0\].aescbc.keys\[0\] has 6 bytes, expected 16, 24, 32/,

@@ -1,23 +1,26 @@
 /**
- * Reads the file that `--encryption-provider-config` of an API server names (apiserver.config.k8s.io/v1 EncryptionConfiguration).
- * No message contains a key.
+ * Parses the file that an API server's `--encryption-provider-config` names (apiserver.config.k8s.io/v1
+ * EncryptionConfiguration). No error message contains an encryption key.
  */
 import { parseAllDocuments } from 'yaml';
 
-/** A provider with one key. The API server tries a list of keys in its order. */
+/** A provider with one key. The API server tries a provider's keys in order. */
 export type Provider =
   | { readonly kind: 'aesgcm' | 'aescbc' | 'secretbox'; readonly name: string; readonly key: Buffer }
   | { readonly kind: 'kms'; readonly version: string; readonly name: string }
   /** Reads values that are not encrypted. */
   | { readonly kind: 'identity' };
 
-/** For `secrets`, `deployments.apps`, `*.apps` or `*.*`: the first provider encrypts new values, all of them decrypt. */
+/**
+ * The providers by resource (`secrets`, `deployments.apps`, `*.apps` or `*.*`). The first provider encrypts new values,
+ * and all of them decrypt.
+ */
 export type EncryptionConfiguration = ReadonlyMap<string, readonly Provider[]>;
 
-/** The second one was used until Kubernetes 1.12. */
+/** `EncryptionConfig` was used up to Kubernetes 1.12. */
 const KINDS = ['EncryptionConfiguration', 'EncryptionConfig'];
 
-/** Bytes in a key. */
+/** The valid key lengths in bytes. */
 const LENGTHS = { aesgcm: [16, 24, 32], aescbc: [16, 24, 32], secretbox: [32] } as const;
 
 /** Whether a file is worth parsing. */
@@ -25,21 +28,21 @@ export function mayBeConfiguration(text: string): boolean {
   return /["']?kind["']?\s*:\s*["']?Encryption(?:Configuration|Config)\b/.test(text);
 }
 
-/** @throws Error with the first mistake, as the API server would refuse the whole file */
+/** @throws Error for the first mistake, because the API server would reject the entire file */
 export function parseConfiguration(text: string): EncryptionConfiguration {
   let documents: unknown[];
   try {
-    // JSON is YAML. An alias could stand for millions of nodes.
+    // JSON is valid YAML. Aliases are limited because one could expand to millions of nodes.
     documents = parseAllDocuments(text).map((document) => {
-      if (document.errors.length > 0) throw new Error('it is no valid YAML');
+      if (document.errors.length > 0) throw new Error('it is not valid YAML');
       return document.toJS({ maxAliasCount: 100 }) as unknown;
     });
   } catch {
-    // The message of the parser quotes the text.
-    throw new Error('it is no valid YAML');
+    // The parser's message is dropped because it quotes the file contents.
+    throw new Error('it is not valid YAML');
   }
   const found = documents.find((document) => KINDS.includes(String(fieldOf(document, 'kind'))));
-  if (found === undefined) throw new Error('it has no object of the kind EncryptionConfiguration');
+  if (found === undefined) throw new Error('it has no object of kind EncryptionConfiguration');
   const configuration = new Map<string, readonly Provider[]>();
   for (const [index, rule] of listOf(found, 'resources', 'resources').entries()) {
     const path = `resources[${index}]`;
@@ -47,7 +50,7 @@ export function parseConfiguration(text: string): EncryptionConfiguration {
       providersOf(provider, `${path}.providers[${at}]`),
     );
     for (const resource of listOf(rule, 'resources', `${path}.resources`)) {
-      if (typeof resource !== 'string') throw new Error(`${path}.resources has an entry that is no name`);
+      if (typeof resource !== 'string') throw new Error(`${path}.resources has an entry that is not a resource name`);
       const name = normalName(resource);
       configuration.set(name, [...(configuration.get(name) ?? []), ...providers]);
     }
@@ -60,14 +63,14 @@ export function encrypts(configuration: EncryptionConfiguration): boolean {
   return [...configuration.values()].some((providers) => providers.some(({ kind }) => kind !== 'identity'));
 }
 
-/** How the API server finds the providers of a resource. Without any, it reads only values that are not encrypted. */
+/** Finds the providers of a resource as the API server does. Without any provider, it reads only unencrypted values. */
 export function providersFor(resource: string, configuration: EncryptionConfiguration): readonly Provider[] {
   const dot = resource.indexOf('.');
   const group = dot === -1 ? '' : resource.slice(dot + 1);
   return configuration.get(resource) ?? configuration.get(`*.${group}`) ?? configuration.get('*.*') ?? [{ kind: 'identity' }];
 }
 
-/** Of the core group, `secrets.` is the same as `secrets`. */
+/** In the core group, `secrets.` is the same as `secrets`. */
 function normalName(resource: string): string {
   return resource.startsWith('*') ? resource : resource.replace(/\.$/, '');
 }

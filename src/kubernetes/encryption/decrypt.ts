@@ -1,5 +1,5 @@
 /**
- * Decrypts values as the API server does (k8s.io/apiserver, pkg/storage/value/encrypt). The plain bytes never leave the memory of this
+ * Decrypts values as the API server does (k8s.io/apiserver, pkg/storage/value/encrypt). The plaintext never leaves the memory of this
  * process.
  */
 import { createDecipheriv } from 'node:crypto';
@@ -7,24 +7,24 @@ import { xsalsa20poly1305 } from '@noble/ciphers/salsa.js';
 import type { Provider } from './configuration.ts';
 
 const [GCM_NONCE, GCM_TAG, CBC_IV, SECRETBOX_NONCE, SECRETBOX_TAG] = [12, 16, 16, 24, 16];
-/** Protobuf, and the tag of self-described CBOR. */
+/** The protobuf magic prefix and the self-described CBOR tag. */
 const BEGINNINGS = [Buffer.from('k8s\0'), Buffer.from([0xd9, 0xd9, 0xf7])];
 const BRACE = 0x7b;
 
-/** Whether the API server could have written these plain bytes. */
+/** Whether the API server could have written this plaintext. */
 export function isObject(plain: Buffer): boolean {
   return plain[0] === BRACE || BEGINNINGS.some((beginning) => startsWith(plain, beginning));
 }
 
-/** What the values of a provider begin with. */
+/** The prefix of the values that a provider encrypts. */
 export function prefixOf(provider: Exclude<Provider, { kind: 'identity' }>): string {
   return `k8s:enc:${provider.kind}:${provider.kind === 'kms' ? provider.version : 'v1'}:${provider.name}:`;
 }
 
 /**
- * @param key the full key in etcd, which aesgcm authenticates
- * @param sealed the value without the prefix of the provider
- * @returns undefined if it is not an object of the API server that was encrypted with this key
+ * @param key the full etcd key, which aesgcm authenticates
+ * @param sealed the value without the provider's prefix
+ * @returns undefined unless the value is an API server object that was encrypted with this provider's key
  */
 export function decrypt(provider: Extract<Provider, { key: Buffer }>, key: Buffer, sealed: Buffer): Buffer | undefined {
   let plain: Buffer;
@@ -33,7 +33,7 @@ export function decrypt(provider: Extract<Provider, { key: Buffer }>, key: Buffe
   } catch {
     return undefined;
   }
-  // A wrong key of aescbc gives a valid padding once in 256 times.
+  // With aescbc, a wrong key yields valid padding once in 256 attempts.
   return isObject(plain) ? plain : undefined;
 }
 

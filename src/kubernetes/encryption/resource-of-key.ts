@@ -1,22 +1,22 @@
 /**
- * Which resource a key in etcd belongs to, as an EncryptionConfiguration names it: `secrets`, `deployments.apps`. API servers store below
- * `/registry`, and with `--etcd-prefix` below any other prefix.
+ * Maps an etcd key to its resource, as an EncryptionConfiguration names it: `secrets`, `deployments.apps`. API servers
+ * store objects under `/registry`, or under any other prefix with `--etcd-prefix`.
  */
 import { OPENSHIFT_KUBERNETES, REGISTRY, resourceOfKey, resourceOfUsualKey, RESOURCES } from '../resources.ts';
 import type { Resource } from '../types.ts';
 
-/** Most folders come again and again: those of a resource in a namespace. */
+/** Results are cached because most key prefixes recur: one per resource and namespace. */
 const REMEMBERED = 10_000;
 const SLASH = 0x2f;
 
 export class ResourceNames {
   readonly #known = new Map<string, string | undefined>();
-  /** Prefixes of API servers. */
+  /** The known API server prefixes. */
   readonly #registries = new Set([REGISTRY, OPENSHIFT_KUBERNETES]);
 
   /**
-   * @param isOfApiServer the value tells that an API server wrote it. Other programs can have similar keys.
-   * @returns undefined for keys that are no objects of the API, such as ranges of addresses
+   * @param isOfApiServer whether the value shows that an API server wrote it. Other applications can have similar keys.
+   * @returns undefined for keys that are not API objects, such as IP address ranges
    */
   of(key: Buffer, isOfApiServer: boolean): string | undefined {
     const folder = key.toString('latin1', 0, Math.max(0, key.lastIndexOf(SLASH)));
@@ -29,7 +29,7 @@ export class ResourceNames {
     return found;
   }
 
-  /** Finds a built-in resource below any prefix, and remembers the prefix. */
+  /** Finds a built-in resource under any prefix, and records the prefix. */
   #search(key: Buffer, parts: readonly string[]): string | undefined {
     for (let length = 1; length < parts.length - 1; length += 1) {
       const registry = parts.slice(0, length).join('/');
@@ -41,7 +41,7 @@ export class ResourceNames {
     return undefined;
   }
 
-  /** Their keys have the group, which always has a dot, and the plural. */
+  /** The key of a custom resource contains the group, which always has a dot, and the plural name. */
   #customResource(parts: readonly string[]): string | undefined {
     for (const registry of this.#registries) {
       const above = registry.split('/');

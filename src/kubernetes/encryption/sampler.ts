@@ -1,9 +1,9 @@
 /**
- * Chooses which values of a long series are decrypted: the oldest, a sample, and the newest. The length of the series is not known in
- * advance, and few values wait in memory.
+ * Chooses which values of a long series to decrypt: the oldest, a sample, and the newest. The length of the series is
+ * not known in advance, and only a few values are buffered in memory.
  */
 const OLDEST = 10_000;
-/** Of the values after them, every so many; each time the series has doubled, twice as many. */
+/** The sampling interval after the oldest values. It doubles each time the series doubles in length. */
 const STRIDE = 16;
 const NEWEST = 100;
 const NEWEST_BYTES = 2 ** 20;
@@ -18,7 +18,7 @@ export class Sampler {
   readonly #newest: SampledValue[] = [];
   #bytes = 0;
 
-  /** Whether to decrypt the next value now. Otherwise it may be among the newest. */
+  /** Whether to decrypt the next value now. If not, it is buffered as one of the newest. */
   chooses(key: Buffer, value: Buffer): boolean {
     this.#seen += 1;
     if (this.#seen <= OLDEST) return true;
@@ -30,7 +30,7 @@ export class Sampler {
     return false;
   }
 
-  /** Those that were not chosen before. */
+  /** Returns the newest values that were not already chosen. */
   newest(): readonly SampledValue[] {
     return this.#newest;
   }

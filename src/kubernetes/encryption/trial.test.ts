@@ -12,7 +12,7 @@ const [cbc, gcm, box] = [testKey('aescbc', 'one'), testKey('aesgcm', 'two'), tes
 const fixture = (name: string): string => readFileSync(new URL(`../../../test/fixtures/encrypted-values/${name}`, import.meta.url), 'utf8');
 
 interface Values {
-  /** Below the prefix of the registry. */
+  /** The key prefix, including the registry prefix. */
   readonly folder?: string;
   readonly key?: TestKey;
   readonly count?: number;
@@ -31,7 +31,7 @@ function needs(configuration: string | undefined, ...all: readonly Values[]) {
 
 const ofSecrets = (...keys: readonly TestKey[]): string => configurationText([{ resources: ['secrets'], keys }]);
 
-test('values that a real API server wrote are read, also below another prefix', () => {
+test('values that a real API server wrote are decrypted, even under a custom prefix', () => {
   const trial = new KeyTrial(parseConfiguration(fixture('configuration.json')));
   const written = JSON.parse(fixture('values.json')) as readonly { key: string; value: string }[];
   const plain = written.map(({ key, value }) => trial.take(Buffer.from(key), Buffer.from(value, 'base64')));
@@ -67,12 +67,12 @@ describe('the keys of an API server', () => {
   });
 
   // With many values, some have a valid padding by chance.
-  test.each([cbc, gcm, box])('of $kind are wrong if another one has taken the name', (key) => {
+  test.each([cbc, gcm, box])('of $kind are wrong if a different key has taken the name', (key) => {
     const other = { ...key, key: Buffer.alloc(32, 'other') };
     expect(needs(ofSecrets(other), { key, count: 600 })).toMatchObject([{ values: 600, unreadable: 600, fault: 'wrong' }]);
   });
 
-  test('with the same name are told apart by their place', () => {
+  test('with the same name are distinguished by their position', () => {
     const second = { ...cbc, key: Buffer.alloc(32, 'second') };
     expect(needs(ofSecrets(cbc, second), { key: second })).toMatchObject([{ key: 'one', places: [2], old: true }]);
     expect(needs(ofSecrets(cbc, second), { key: second }, { key: cbc })).toMatchObject([{ values: 2, places: [1, 2], old: true }]);
@@ -89,7 +89,7 @@ describe('the keys of an API server', () => {
   });
 });
 
-test('values that are not encrypted need the provider identity', () => {
+test('unencrypted values need the identity provider', () => {
   const only = configurationText([{ resources: ['secrets'], keys: [cbc], identity: false }]);
   expect(needs(only, { count: 2 })).toEqual([
     { resource: 'secrets', provider: 'identity', values: 2, tried: 2, unreadable: 2, fault: 'missing' },
@@ -101,7 +101,7 @@ test('values that are not encrypted need the provider identity', () => {
     { provider: 'identity', fault: 'missing' },
   ]);
   expect(needs(custom, { folder: '/other/shop.example.com/discounts/a', value })).toEqual([]);
-  // Other resources are never encrypted, so nothing is to say about them.
+  // Other resources are never encrypted, so there is nothing to report about them.
   expect(needs(only, { folder: '/registry/pods/default' })).toEqual([]);
 });
 
@@ -112,14 +112,14 @@ test.each([
   ['/my/own prefix/secrets/shop', 'secrets'],
   ['/kubernetes.io/secrets/shop', 'secrets'],
   ['/openshift.io/routes/shop', 'routes.route.openshift.io'],
-])('values below %s belong to %s, and aesgcm authenticates their full key', (folder, resource) => {
+])('values under %s belong to %s, and aesgcm authenticates their full key', (folder, resource) => {
   const configuration = configurationText([{ resources: ['*.*'], keys: [gcm] }]);
   expect(needs(configuration, { folder, key: gcm })).toMatchObject([{ resource, values: 1, tried: 1 }]);
   const moved = sealedValue(gcm, `${folder}/elsewhere`, PLAIN);
   expect(needs(configuration, { folder, value: moved })).toMatchObject([{ resource, fault: 'wrong' }]);
 });
 
-test('custom resources below another prefix are found as soon as other objects have told the prefix', () => {
+test('custom resources under a custom prefix are found once other objects have revealed the prefix', () => {
   const configuration = configurationText([{ resources: ['*.*'], keys: [cbc] }]);
   const found = needs(configuration, { folder: '/own/secrets/a', key: cbc }, { folder: '/own/shop.example.com/discounts/a', key: cbc });
   expect(found.map(({ resource }) => resource).toSorted()).toEqual(['discounts.shop.example.com', 'secrets']);
@@ -133,7 +133,7 @@ describe('KMS', () => {
       resources: [{ resources: ['secrets'], providers: [{ identity: {} }, { kms: { apiVersion: 'v2', name } }] }],
     });
 
-  test('tells the plugin, and from version 2 on the key', () => {
+  test('reports the plugin and, from v2 on, the key ID', () => {
     const second = sealed('v2', encode([1, Buffer.alloc(40, 1)], [2, 'projects/a/key/7'], [3, 'x']));
     expect(needs(undefined, { value: second }, { value: sealed('v1', Buffer.from([0, 1, 9, 9])) })).toEqual([
       { resource: 'secrets', provider: 'kms v2', key: 'vault', keyId: 'projects/a/key/7', values: 1 },
@@ -142,7 +142,7 @@ describe('KMS', () => {
     expect(needs(kms('vault'), { value: second })).toMatchObject([{ provider: 'kms v2', values: 1, old: true }]);
   });
 
-  test('is missing if the configuration names another plugin', () => {
+  test('is missing if the configuration names a different plugin', () => {
     const value = sealed('v2', encode([1, 'x'], [2, 'id']));
     expect(needs(kms('aws'), { value })).toMatchObject([{ key: 'vault', fault: 'missing' }]);
   });
@@ -155,7 +155,7 @@ test('without a configuration, values are counted by the name of their key', () 
   ]);
 });
 
-test('of very many values, the oldest, the newest and a sample are tried', () => {
+test('in a very long series of values, the oldest, the newest and a sample are tried', () => {
   const first = sealedValue(cbc, '', PLAIN);
   const last = sealedValue({ ...cbc, key: Buffer.alloc(32, 'other') }, '', PLAIN);
   const [found] = needs(ofSecrets(cbc), { value: first, count: 60_000 }, { value: last });
@@ -164,7 +164,7 @@ test('of very many values, the oldest, the newest and a sample are tried', () =>
   expect(found!.tried).toBeLessThan(13_000);
 });
 
-test('damaged values are unreadable, and no error', () => {
+test('damaged values count as unreadable and cause no error', () => {
   const after = needs(ofSecrets(cbc), { value: Buffer.from('k8s:enc:x') }, { key: cbc });
   expect(after).toMatchObject([{ unreadable: 1 }, { key: 'one', values: 1 }]);
   for (const text of ['k8s:enc:', 'k8s:enc:aescbc:v1:one:', 'k8s:enc:aesgcm:v1:two:short', 'k8s:enc:secretbox:v1:three:', 'k8s:enc:new:v9'])

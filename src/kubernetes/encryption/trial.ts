@@ -1,6 +1,6 @@
 /**
- * Tries the keys of an API server on the values that it encrypted, and counts which resource needs which key. A name proves nothing,
- * because after a careless rotation another key can have it.
+ * Tries an API server's encryption keys on the values that it encrypted, and counts which resource needs which key. A
+ * key name proves nothing, because after a careless rotation a different key can have the same name.
  */
 import type { NeededKey } from '../../format/types.ts';
 import { isSealed } from '../../mvcc/kubernetes.ts';
@@ -10,31 +10,31 @@ import { decrypt, isObject, prefixOf, startsWith } from './decrypt.ts';
 import { ResourceNames } from './resource-of-key.ts';
 import { Sampler } from './sampler.ts';
 
-/** More kinds of encrypted values than a cluster has. Others are only counted. */
+/** More groups of encrypted values than any cluster has. Values beyond this limit are only counted. */
 const MOST_GROUPS = 1000;
-/** A damaged value can begin in any way. */
+/** Limits the cached prefixes per resource, because a damaged value can start with any bytes. */
 const MOST_NAMINGS = 20;
-/** Holds the prefix of a value. */
+/** Enough bytes to hold the prefix of a value. */
 const HEAD_BYTES = 512;
-/** In a value of KMS v2 (EncryptedObject in pkg/storage/value/encrypt/envelope/kmsv2/v2/api.proto). */
+/** The field number of the key ID in a KMS v2 value (EncryptedObject in pkg/storage/value/encrypt/envelope/kmsv2/v2/api.proto). */
 const KEY_ID = 2;
 
 type KeyProvider = Extract<Provider, { key: Buffer }>;
 
-/** Values of one resource with the same name of a key. */
+/** The values of one resource that have the same encryption key name. */
 class Group {
   values = 0;
   tried = 0;
   unreadable = 0;
-  /** Places of the keys that could read some, in the list of those with this name. */
+  /** The positions in `keys` of the keys that decrypted at least one value. */
   readonly readBy = new Set<number>();
   readonly sampler = new Sampler();
   readonly what: Pick<NeededKey, 'resource' | 'provider' | 'key' | 'keyId'>;
-  /** With this name, in the order in which the API server tries them. */
+  /** The keys with this name, in the order in which the API server tries them. */
   readonly keys: readonly KeyProvider[];
   /** The provider for new values. */
   readonly current: Provider | undefined;
-  /** Of KMS: only it can decrypt these values. */
+  /** The KMS plugin, which alone can decrypt these values. */
   readonly plugin: Provider | undefined;
   readonly canTry: boolean;
 
@@ -73,12 +73,12 @@ class Group {
   }
 }
 
-/** A prefix of values, and what the configuration has for it. */
+/** A value prefix, and the providers that the configuration has for it. */
 interface Naming extends Pick<Group, 'keys' | 'current' | 'plugin'> {
   readonly prefix: Buffer;
   readonly provider: string;
   readonly name: string;
-  /** The last one with this prefix. */
+  /** The most recent group with this prefix. */
   group: Group | undefined;
 }
 
@@ -93,20 +93,20 @@ export class KeyTrial {
   readonly #configuration: EncryptionConfiguration | undefined;
   readonly #names = new ResourceNames();
   readonly #groups = new Map<string, Group>();
-  /** By the resource. */
+  /** The known prefixes by resource. */
   readonly #namings = new Map<string, readonly Naming[]>();
-  /** The configuration encrypts something, so it matters which values are not encrypted. */
+  /** Whether the configuration encrypts anything. Only then do unencrypted values matter. */
   readonly #encrypts: boolean;
 
-  /** @param configuration undefined: encrypted values are only counted */
+  /** @param configuration if undefined, encrypted values are only counted */
   constructor(configuration: EncryptionConfiguration | undefined) {
     this.#configuration = configuration;
     this.#encrypts = configuration !== undefined && encrypts(configuration);
   }
 
   /**
-   * Takes the values of all existing keys, the oldest first.
-   * @returns the plain value, unless it was not decrypted
+   * Must be called with the values of all live keys, oldest first.
+   * @returns the plaintext, or undefined if the value was not decrypted
    */
   take(key: Buffer, value: Buffer): Buffer | undefined {
     if (isSealed(value)) return this.#takeSealed(key, value);
@@ -114,14 +114,14 @@ export class KeyTrial {
     return value;
   }
 
-  /** Unreadable values first, then the most frequent. */
+  /** Returns the needed keys: those with unreadable values first, then the most frequent. */
   end(): NeededKey[] {
     const needed = [...this.#groups.values()].map((group) => group.end());
     return needed.toSorted((a, b) => Number(b.fault !== undefined) - Number(a.fault !== undefined) || b.values - a.values);
   }
 
   #takePlain(key: Buffer, value: Buffer): void {
-    // JSON can be that of another program.
+    // A JSON value may belong to another application.
     const resource = this.#names.of(key, value[0] !== 0x7b);
     const providers = resource === undefined ? [] : this.#providersFor(resource);
     if (resource === undefined || providers.every(({ kind }) => kind === 'identity')) return;
@@ -142,13 +142,13 @@ export class KeyTrial {
     return group.canTry && group.sampler.chooses(key, sealed) ? group.read(key, sealed) : undefined;
   }
 
-  /** What the value says about its key. Nearly all values of a resource begin alike. */
+  /** Identifies the encryption key that a value names. Nearly all values of a resource have the same prefix. */
   #namingOf(resource: string, value: Buffer): Naming {
     const known = this.#namings.get(resource) ?? [];
     let naming = known.find(({ prefix }) => startsWith(value, prefix));
     if (naming === undefined) {
       naming = this.#nameOf(value.toString('utf8', 0, HEAD_BYTES), this.#providersFor(resource));
-      // The prefix of a damaged value can fit to others.
+      // The prefix of a damaged value could match other values, so it is not cached.
       if (naming.name !== '') this.#namings.set(resource, [naming, ...known.slice(0, MOST_NAMINGS)]);
     }
     return naming;
@@ -156,7 +156,7 @@ export class KeyTrial {
 
   #nameOf(head: string, providers: readonly Provider[]): Naming {
     const fitting = providers.find((provider) => provider.kind !== 'identity' && head.startsWith(prefixOf(provider)));
-    // The configuration knows better where a name ends, because it can contain colons.
+    // A key name can contain colons, so the configuration determines where the name ends.
     const text = fitting === undefined || fitting.kind === 'identity' ? /^(?:[^:]*:){1,5}/.exec(head)![0] : prefixOf(fitting);
     const [, , kind = '', version = '', ...name] = text.slice(0, -1).split(':');
     return {
@@ -202,7 +202,7 @@ function keyIdOf(message: Buffer): string | undefined {
       else skipValue(cursor, tag);
     });
   } catch {
-    // Only the plugin could tell whether the value is damaged.
+    // Only the plugin could determine whether the value is damaged.
   }
   return id;
 }

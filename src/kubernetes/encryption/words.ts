@@ -1,7 +1,10 @@
-/** Says in words which keys the values in a backup need. The command line, the doctor, the status page and plans of restores use them. */
+/** Describes which encryption keys the values in a backup need. Used by the CLI, the doctor, the status page and restore plans. */
 import type { KubernetesNeeds, NeededKey } from '../../format/types.ts';
 
-/** Merges keys until a manifest has room for them. @param keys the most important ones first */
+/**
+ * Merges entries until they fit in a backup manifest.
+ * @param keys the most important first
+ */
 export function shortened(keys: readonly NeededKey[], most: number): readonly NeededKey[] {
   if (keys.length <= most) return keys;
   // With `*.*` in the configuration, each resource needs the same keys.
@@ -34,7 +37,7 @@ export function needsInWords({ keys = [], configuration }: KubernetesNeeds): str
   return keys.map((key) => faultInWords(key, configuration?.path) ?? needInWords(key));
 }
 
-/** Only the keys that are missing. */
+/** Describes only the keys that are missing or wrong. */
 export function faultsInWords({ keys = [], configuration }: KubernetesNeeds): string[] {
   return keys.flatMap((key) => faultInWords(key, configuration?.path) ?? []);
 }
@@ -42,7 +45,7 @@ export function faultsInWords({ keys = [], configuration }: KubernetesNeeds): st
 function needInWords(key: NeededKey): string {
   const { resource, provider, values, old, tried } = key;
   const [subject, need] = [counted(values, resource), values === 1 ? 'needs' : 'need'];
-  if (provider === 'identity') return `${subject} ${values === 1 ? 'is' : 'are'} not encrypted, and ${need} the provider identity`;
+  if (provider === 'identity') return `${subject} ${values === 1 ? 'is' : 'are'} not encrypted, and ${need} the identity provider`;
   if (old === true) return `${subject} still ${need} ${nameOf(key)}: do not remove it`;
   return `${subject} ${need} ${nameOf(key)}${tried === undefined ? ', which was not tried' : ''}`;
 }
@@ -50,29 +53,30 @@ function needInWords(key: NeededKey): string {
 function faultInWords(key: NeededKey, path = 'the encryption configuration'): string | undefined {
   const { resource, provider, values, tried = 0, unreadable = 0, fault } = key;
   if (fault === undefined) return undefined;
-  // Of many values, only a sample was tried.
+  // If there are many values, only a sample was tried.
   const [least, count] = unreadable === tried ? ['', values] : [tried < values ? 'at least ' : '', unreadable];
   const subject = `${least}${counted(count, resource)}`;
   const [need, they] = count === 1 ? ['needs', 'it'] : ['need', 'them'];
   if (provider === 'identity')
-    return `${subject} ${count === 1 ? 'is' : 'are'} not encrypted, but ${path} has no provider identity for ${they}`;
+    return `${subject} ${count === 1 ? 'is' : 'are'} not encrypted, but ${path} has no identity provider for ${they}`;
   if (fault === 'missing') return `${subject} ${need} ${nameOf(key)}, which ${path} does not have for ${they}`;
-  return `${subject} ${need} another ${provider} key ${key.key ?? ''} than the one in ${path}`;
+  return `${subject} ${need} a different ${provider} key ${key.key ?? ''} than the one in ${path}`;
 }
 
-/** The key without the values, such as `the aescbc key key1`. */
+/** Names the key alone, such as `the aescbc key key1`. */
 export function nameOf({ provider, key, keyId, places }: Pick<NeededKey, 'provider' | 'key' | 'keyId' | 'places'>): string {
-  if (provider === 'identity') return 'the provider identity';
+  if (provider === 'identity') return 'the identity provider';
   if (provider === 'several') return 'several other keys';
   if (provider.startsWith('kms'))
     return `the ${provider.replace('kms', 'KMS')} plugin ${key ?? ''}${keyId === undefined ? '' : ` with its key ${keyId}`}`;
-  const which = places === undefined ? '' : ` (of those with this name, number ${places.join(' and ')})`;
+  const which = places === undefined ? '' : ` (number ${places.join(' and ')} of the keys with this name)`;
   return `the ${provider} key ${key ?? ''}${which}`;
 }
 
-/** `1 secret`, `2 secrets`, `2 deployments.apps`, `2 values of 3 resources` */
+/** Formats a count: `1 secret`, `2 secrets`, `2 deployments.apps`, `2 values of 3 resources`. */
 function counted(count: number, resource: string): string {
-  if (/^\d|^others$/.test(resource)) return `${count} ${count === 1 ? 'value' : 'values'} of ${resource}`;
+  if (/^\d|^others$/.test(resource))
+    return `${count} ${count === 1 ? 'value' : 'values'} of ${resource === 'others' ? 'other resources' : resource}`;
   const [, plural = '', group = ''] = /^([^.]*)(.*)$/.exec(resource) ?? [];
   return `${count} ${count === 1 ? singularOf(plural) : plural}${group}`;
 }
