@@ -1,7 +1,7 @@
 /**
  * The payload of an age file (C2SP age.md, "Payload"): STREAM over ChaCha20-Poly1305 in chunks of
  * 64 KiB, which can be decrypted one by one. The nonce is an 11-byte big-endian counter and a byte
- * that is 1 on the last chunk. So a chunk that was cut or moved fails its tag. Only an empty
+ * that is 1 on the last chunk. So a chunk that was truncated or moved fails authentication. Only an empty
  * payload may end in an empty chunk.
  */
 import { createCipheriv, createDecipheriv } from 'node:crypto';
@@ -18,7 +18,7 @@ export interface PayloadSealer {
   end(): Buffer[];
 }
 
-/** The last bytes wait in `pending`, because the last chunk has another nonce. */
+/** The final bytes are held back in `pending`, because the last chunk uses a different nonce. */
 export function createPayloadSealer(payloadKey: Buffer): PayloadSealer {
   const pending = Buffer.alloc(CHUNK_LENGTH);
   let filled = 0;
@@ -60,7 +60,7 @@ export function openChunk(payloadKey: Buffer, index: number, last: boolean, seal
   try {
     decipher.final();
   } catch (error) {
-    throw chunkDamaged(index, 'its authentication tag does not match, so it was changed, truncated, or taken from another place', error);
+    throw chunkDamaged(index, 'its authentication tag does not match, so it was modified, truncated or moved', error);
   }
   return plain;
 }
@@ -74,7 +74,7 @@ export async function* openPayload(payloadKey: Buffer, queue: ByteQueue): AsyncG
   }
 }
 
-/** @throws WardenError `verification-failed` when no payload has `stored` bytes */
+/** @throws WardenError `verification-failed` when `stored` is not a valid payload length */
 export function payloadPlainLength(stored: number): number {
   const chunks = Math.ceil(stored / SEALED_LENGTH);
   const last = stored - (chunks - 1) * SEALED_LENGTH;

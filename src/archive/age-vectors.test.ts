@@ -16,7 +16,7 @@ interface Vector {
   readonly file: Buffer;
 }
 
-/** Lines of `key: value`, an empty line, the age file. */
+/** A vector consists of `key: value` lines, an empty line and the age file. */
 function readVector(name: string): Vector {
   const bytes = readFileSync(join(folder, name));
   const end = bytes.indexOf('\n\n');
@@ -46,7 +46,7 @@ const CODES: Readonly<Record<string, string | undefined>> = {
   'payload failure': 'verification-failed',
 };
 
-describe('test vectors of age', () => {
+describe('age test vectors', () => {
   test.each(readdirSync(folder))('%s', async (name) => {
     const vector = readVector(name);
     const hash = createHash('sha256');
@@ -59,7 +59,8 @@ describe('test vectors of age', () => {
     }
     expect(Object.keys(CODES)).toContain(vector.expect);
     expect(failure?.code, failure?.message).toBe(CODES[vector.expect]);
-    // Where the last chunk is not marked as the last, the reference gives out its bytes and fails behind them. We fail before them.
+    // If the last chunk is not marked as last, the reference implementation emits its bytes and then fails. We fail
+    // before emitting them.
     if (vector.expect === 'success') expect(hash.digest('hex')).toBe(vector.payload);
   });
 });

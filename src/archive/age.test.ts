@@ -47,7 +47,7 @@ async function* chunks(bytes: Buffer, length: number): AsyncGenerator<Buffer> {
 const LENGTHS = [0, 1, CHUNK_LENGTH - 1, CHUNK_LENGTH, CHUNK_LENGTH + 1, 2 * CHUNK_LENGTH, 3 * CHUNK_LENGTH + 17];
 
 describe('age', () => {
-  test('the age-encryption package decrypts our files, for all lengths around a chunk', async () => {
+  test('the age-encryption package decrypts our files, for all lengths around a chunk boundary', async () => {
     for (const length of LENGTHS) {
       const plain = seeded(length).fill(Buffer.alloc(length));
       const sealed = await encrypt(plain);
@@ -67,7 +67,7 @@ describe('age', () => {
     }
   });
 
-  test('each of several recipients can decrypt a file, also a post-quantum one', async () => {
+  test('each of several recipients can decrypt a file, including a post-quantum one', async () => {
     const hybrid = await generateHybridIdentity();
     const sealed = await encrypt(Buffer.from('secret'), [recipient, await identityToRecipient(other)]);
     expect((await decrypt(sealed, [other])).toString()).toBe('secret');
@@ -80,18 +80,18 @@ describe('age', () => {
     expect(a.key.payloadKey.equals(b.key.payloadKey)).toBe(false);
   });
 
-  test('fault 75: errors distinguish a wrong, missing or rotated key from damage', async () => {
+  test('errors distinguish a wrong, missing or rotated key from damage', async () => {
     const sealed = await encrypt(Buffer.alloc(100_000, 'x'));
     await expect(decrypt(sealed, [other])).rejects.toMatchObject({
       code: 'key-missing',
       exitCode: 12,
-      message: expect.stringContaining('none of the configured age identities (1) opens') as string,
+      message: expect.stringContaining('none of the configured age identities (1) can decrypt') as string,
     });
     await expect(decrypt(sealed, [])).rejects.toMatchObject({ code: 'key-missing', exitCode: 12 });
-    expect((await decrypt(sealed, [other, identity])).length).toBe(100_000); // the old key kept beside the new one
+    expect((await decrypt(sealed, [other, identity])).length).toBe(100_000); // the old key is kept alongside the new one
   });
 
-  test('fault 75: finds a truncated tag, swapped chunks and a chunk from another file', async () => {
+  test('detects a truncated tag, swapped chunks and a chunk from another file', async () => {
     const plain = seeded(5).fill(Buffer.alloc(3 * CHUNK_LENGTH + 100));
     const sealed = await encrypt(plain);
     const start = sealed.length - payloadStoredLength(plain.length);
@@ -100,7 +100,7 @@ describe('age', () => {
     const head = sealed.subarray(0, start);
     const bad: Record<string, Buffer> = {
       'truncated tag': sealed.subarray(0, -1),
-      'cut in a tag of the middle': Buffer.concat([
+      'truncated tag in the middle': Buffer.concat([
         head,
         chunk(sealed, 0).subarray(0, -3),
         chunk(sealed, 1),
@@ -111,13 +111,13 @@ describe('age', () => {
       'all chunks missing': sealed.subarray(0, start),
       'swapped chunks': Buffer.concat([head, chunk(sealed, 1), chunk(sealed, 0), chunk(sealed, 2), chunk(sealed, 3)]),
       'chunk of another file': Buffer.concat([head, chunk(sealed, 0), chunk(foreign, 1), chunk(sealed, 2), chunk(sealed, 3)]),
-      'something after the end': Buffer.concat([sealed, Buffer.alloc(20)]),
+      'trailing bytes': Buffer.concat([sealed, Buffer.alloc(20)]),
       'a repeated chunk': Buffer.concat([head, chunk(sealed, 0), chunk(sealed, 0), chunk(sealed, 1), chunk(sealed, 2), chunk(sealed, 3)]),
     };
     for (const file of Object.values(bad)) await expect(decrypt(file)).rejects.toMatchObject({ code: 'verification-failed', exitCode: 13 });
   });
 
-  test('any flipped byte is an error, also in the header', async () => {
+  test('any flipped byte is an error, including in the header', async () => {
     const sealed = await encrypt(Buffer.from('short and secret'));
     for (let at = 0; at < sealed.length; at += 1) {
       const bad = Buffer.from(sealed);
@@ -145,7 +145,7 @@ describe('age', () => {
     expect(payloadPlainLength(TAG_LENGTH)).toBe(0);
   });
 
-  test('refuses a header without an end, or of another format', async () => {
+  test('rejects a truncated or malformed header', async () => {
     await expect(openHeader(Buffer.from('age-encryption.org/v1\n-> X25519 abc'), [identity])).rejects.toMatchObject({
       code: 'verification-failed',
     });
@@ -156,7 +156,7 @@ describe('age', () => {
     expect(isAge(Buffer.from('age-encryption.org/v2\n-> '))).toBe(false);
   });
 
-  test('refuses invalid recipients, with another hint for a secret key', async () => {
+  test('rejects invalid recipients, with a specific hint for a secret key', async () => {
     await expect(createHeader(['age1nonsense'])).rejects.toMatchObject({
       code: 'config-invalid',
       hint: expect.stringContaining('age-keygen') as string,
@@ -164,13 +164,13 @@ describe('age', () => {
     await expect(createHeader([identity])).rejects.toMatchObject({ hint: expect.stringContaining('age-keygen -y') as string });
   });
 
-  test('an identity file may hold comments, empty lines and several identities, which errors never show', async () => {
+  test('an identity file may contain comments, empty lines and several identities, which errors never show', async () => {
     const text = `# created: 2026-11-22\n# public key: ${recipient}\n${identity}\r\n\n  ${other}\n`;
     expect(await parseIdentities(text, '/etc/key')).toEqual([identity, other]);
     const broken = identity.slice(0, -1);
     const error = await parseIdentities(`\n${broken}\n`, '/etc/key').catch((thrown: unknown) => thrown as Error);
     expect(error).toMatchObject({ code: 'key-missing', message: 'line 2 of /etc/key is not an age identity' });
     expect(JSON.stringify(error, Object.getOwnPropertyNames(error))).not.toContain(broken.slice(20));
-    await expect(parseIdentities('# nothing\n', '/etc/key')).rejects.toThrow(/holds no age identity/);
+    await expect(parseIdentities('# nothing\n', '/etc/key')).rejects.toThrow(/contains no age identity/);
   });
 });

@@ -1,16 +1,14 @@
 /**
- * The header of an age file (age-encryption.org/v1, C2SP age.md), which says who may decrypt it.
- * The package age-encryption makes and opens headers. For payloads it reaches 100 MB/s, and
- * age-payload.ts with node:crypto five times that.
+ * The header of an age file (age-encryption.org/v1, C2SP age.md), which determines who can decrypt it. The
+ * age-encryption package creates and decrypts headers. It processes payloads at only 100 MB/s; age-payload.ts uses
+ * node:crypto and is five times as fast.
  */
 import { hkdfSync, randomBytes } from 'node:crypto';
 import { asError, WardenError } from '../errors.ts';
 
 export const AGE_MAGIC = 'age-encryption.org/v1\n';
 
-/**
- * The payload's key is derived from these random bytes, which follow the header, and the file key.
- */
+/** The payload key is derived from the file key and a random nonce, which follows the header. */
 export const PAYLOAD_NONCE_LENGTH = 16;
 
 /** A header takes about 200 bytes per recipient, or 1.7 KiB for post-quantum recipients. */
@@ -21,7 +19,7 @@ export const MAX_HEADER_LENGTH = 256 * 2 ** 10;
  */
 export interface AgeKey {
   readonly payloadKey: Buffer;
-  /** Header and nonce: the bytes before the first payload chunk. */
+  /** The length of the header and nonce, which precede the first payload chunk. */
   readonly headerLength: number;
 }
 
@@ -40,17 +38,17 @@ export async function parseIdentities(text: string, origin: string): Promise<str
       new Decrypter().addIdentity(line);
     } catch {
       throw new WardenError('key-missing', `line ${index + 1} of ${origin} is not an age identity`, {
-        hint: 'an identity is a line that begins with AGE-SECRET-KEY-1; SSH keys and encrypted identity files are not supported',
+        hint: 'an identity is a line that starts with AGE-SECRET-KEY-1; SSH keys and encrypted identity files are not supported',
       });
     }
     identities.push(line);
   }
   if (identities.length === 0)
-    throw new WardenError('key-missing', `${origin} holds no age identity`, { hint: 'create one with `age-keygen -o FILE`' });
+    throw new WardenError('key-missing', `${origin} contains no age identity`, { hint: 'create one with `age-keygen -o FILE`' });
   return identities;
 }
 
-/** @throws WardenError `config-invalid` for the first text that is not a recipient (`age1...`) */
+/** @throws WardenError `config-invalid` for the first string that is not a recipient (`age1...`) */
 export async function createHeader(recipients: readonly string[]): Promise<{ readonly header: Buffer; readonly key: AgeKey }> {
   const { Encrypter } = await import('age-encryption');
   const encrypter = new Encrypter();
@@ -61,7 +59,7 @@ export async function createHeader(recipients: readonly string[]): Promise<{ rea
       throw new WardenError('config-invalid', `not an age recipient: ${JSON.stringify(recipient)}`, {
         hint: recipient.startsWith('AGE-SECRET-KEY')
           ? 'this is a secret key: `age-keygen -y` prints its recipient'
-          : 'a recipient is the public line that age-keygen prints, beginning with age1',
+          : 'a recipient is the public key that age-keygen prints, starting with age1',
         cause: error,
       });
     }
@@ -75,26 +73,26 @@ export async function createHeader(recipients: readonly string[]): Promise<{ rea
   });
   const empty = Buffer.from(await encrypter.encrypt(new Uint8Array(0)));
   const text = empty.subarray(0, headerEnd(empty));
-  // Not the nonce of the package, which has used it for an empty payload with the same file key.
+  // Use a fresh nonce: the package has already used its own for an empty payload with the same file key.
   const nonce = randomBytes(PAYLOAD_NONCE_LENGTH);
   const header = Buffer.concat([text, nonce]);
   return { header, key: payloadKey(fileKey!, nonce, header.length) };
 }
 
 /**
- * Opens a header with the first identity that fits.
- * @param start the first {@link MAX_HEADER_LENGTH} bytes of the file, or all
- * @throws WardenError `key-missing` when no identity is given or none fits, `verification-failed`
- * when the header is damaged
+ * Decrypts a header with the first matching identity.
+ * @param start the first {@link MAX_HEADER_LENGTH} bytes of the file, or the entire file if it is shorter
+ * @throws WardenError `key-missing` when no identity is given or none matches, `verification-failed` when the header is
+ *   damaged
  */
 export async function openHeader(start: Buffer, identities: readonly string[]): Promise<AgeKey> {
   if (identities.length === 0) {
     throw new WardenError('key-missing', 'the object is encrypted with age, and no identity is configured', {
-      hint: 'set encryption.identityFile of the cluster in the configuration file, or --identity-file if there is none: the file with the AGE-SECRET-KEY-1 line of one recipient',
+      hint: 'set encryption.identityFile of the cluster (or --identity-file, if there is no configuration file) to a file with the AGE-SECRET-KEY-1 line of a recipient',
     });
   }
   const end = headerEnd(start);
-  if (end === undefined || start.length < end + PAYLOAD_NONCE_LENGTH) throw headerDamaged('its end is missing');
+  if (end === undefined || start.length < end + PAYLOAD_NONCE_LENGTH) throw headerDamaged('it is truncated');
   const { Decrypter } = await import('age-encryption');
   const decrypter = new Decrypter();
   for (const identity of identities) decrypter.addIdentity(identity);
@@ -103,8 +101,8 @@ export async function openHeader(start: Buffer, identities: readonly string[]): 
     fileKey = await decrypter.decryptHeader(start.subarray(0, end));
   } catch (error) {
     if (asError(error).message.startsWith('no identity matched')) {
-      throw new WardenError('key-missing', `none of the configured age identities (${identities.length}) opens the object`, {
-        hint: 'it was encrypted for other recipients, perhaps before a key rotation: add the old identities to the identity file',
+      throw new WardenError('key-missing', `none of the configured age identities (${identities.length}) can decrypt the object`, {
+        hint: 'the object was encrypted for different recipients, perhaps before a key rotation: add the old identities to the identity file',
         cause: error,
       });
     }
@@ -117,7 +115,7 @@ export function isAge(start: Buffer): boolean {
   return start.toString('latin1', 0, AGE_MAGIC.length) === AGE_MAGIC;
 }
 
-/** The header ends after the line that begins with `---` and carries the MAC. */
+/** The header ends after the line that starts with `---` and carries the MAC. */
 function headerEnd(start: Buffer): number | undefined {
   const footer = start.indexOf('\n--- ');
   const end = footer === -1 ? -1 : start.indexOf('\n', footer + 1);

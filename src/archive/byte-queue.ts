@@ -60,8 +60,7 @@ export class ByteQueue {
   #append(chunk: Buffer): void {
     if (this.#end + chunk.length > this.#buffer.length) {
       const needed = this.length + chunk.length;
-      // Moving bytes to the front must stay rare. So reuse the buffer only when it will be at least
-      // half empty.
+      // Moving bytes to the front must stay rare, so the buffer is reused only if it will be at least half empty.
       const roomy = needed > this.#buffer.length / 2 ? Buffer.allocUnsafeSlow(Math.max(2 ** 16, 2 * needed)) : this.#buffer;
       this.#buffer.copy(roomy, 0, this.#start, this.#end);
       this.#end -= this.#start;

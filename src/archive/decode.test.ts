@@ -26,7 +26,7 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** Takes blocks later than they come. @returns the most that were being taken at a time, and the bytes */
+/** Consumes blocks more slowly than they arrive. @returns the peak number of concurrent calls, and the bytes */
 async function takeSlowly(ahead: number | undefined): Promise<{ most: number; taken: Buffer; sha256: string }> {
   let [now, most] = [0, 0];
   const taken: Buffer[] = [];
@@ -43,7 +43,7 @@ async function takeSlowly(ahead: number | undefined): Promise<{ most: number; ta
   return { most, taken: Buffer.concat(taken), sha256: figures.plainSha256 };
 }
 
-describe('passing plain bytes on', () => {
+describe('forwarding plain bytes', () => {
   test('all functions compute the same hashes', async () => {
     const content = await hashContent(store, KEY, { signal });
     const expected = { plainBytes: plain.length, plainSha256: createHash('sha256').update(plain).digest('hex') };
@@ -56,14 +56,14 @@ describe('passing plain bytes on', () => {
   test.each([
     [undefined, 1],
     [2, 3],
-  ])('with %s ahead, at most %s blocks are passed on at once, complete and in order', async (ahead, most) => {
+  ])('with ahead = %s, at most %s blocks are forwarded concurrently, complete and in order', async (ahead, most) => {
     const taking = await takeSlowly(ahead);
     expect(taking.most).toBe(most);
     expect(taking.taken.equals(plain)).toBe(true);
     expect(taking.sha256).toBe(createHash('sha256').update(plain).digest('hex'));
   });
 
-  test('an error of onPlain is thrown after the pending calls have ended', async () => {
+  test('an error from onPlain is thrown after the pending calls have settled', async () => {
     let [begun, done] = [0, 0];
     const failing = hashPlain(store, KEY, {
       signal,
@@ -79,7 +79,7 @@ describe('passing plain bytes on', () => {
     expect(done).toBe(begun);
   });
 
-  test('damaged bytes end the pass', async () => {
+  test('damaged bytes fail the read', async () => {
     const stored = Buffer.from(await store.get(KEY, { signal }));
     stored[stored.length >> 1]! ^= 1;
     const damaged = memoryStore('damaged');

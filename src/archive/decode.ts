@@ -1,7 +1,4 @@
-/**
- * Reads archives from beginning to end in bounded memory, and checks every frame, every chunk and
- * the seek table.
- */
+/** Reads archives sequentially in bounded memory, and checks every frame, every chunk and the seek table. */
 import { createHash } from 'node:crypto';
 import { release } from '../store/release.ts';
 import type { Store } from '../store/types.ts';
@@ -33,8 +30,8 @@ export interface DecodedFigures extends Pick<StoredFigures, 'storedBytes' | 'sto
 
 export interface DecodeOptions extends OpenOptions {
   /**
-   * Gets what `reopenObject` needs. The checksums of frames are not compared then, so the caller must compare the hash of
-   * the stored bytes.
+   * Receives what `reopenObject` needs. If this is set, frame checksums are not verified, so the caller must verify the
+   * hash of the stored bytes.
    */
   readonly notes?: Notes | undefined;
 }
@@ -45,17 +42,17 @@ export interface ReadOptions extends DecodeOptions {
 
 export interface ContentOptions extends ReadOptions {
   /**
-   * Gets the plain bytes in file order, and must not keep them. Its promise is awaited before the
+   * Receives the plain bytes in file order, and must not retain them. Its promise is awaited before the
    * next call.
    */
   readonly onPlain?: ((block: Buffer) => void | Promise<void>) | undefined;
-  /** How many more blocks `onPlain` may get before its first promise has resolved. */
+  /** How many more blocks `onPlain` may receive before its first promise has resolved. */
   readonly ahead?: number | undefined;
-  /** The approximate number of plain bytes. A thread of its own hashes them when there are many. */
+  /** The approximate number of plain bytes. Large content is hashed in a worker thread. */
   readonly expectedBytes?: number | undefined;
 }
 
-/** A thread costs as much as hashing 50 MiB, and some memory. A backup has a fifth of the bytes of its content. */
+/** A thread costs as much time as hashing 50 MiB, plus some memory. A backup is about a fifth the size of its content. */
 export const THREAD_FROM = 256 * 2 ** 20;
 
 /** Hashes the stored bytes of an object, which needs no key. */
@@ -76,17 +73,14 @@ export async function hashContent(store: Store, key: string, options: ContentOpt
   return { ...storedFigures(sums), ...plain };
 }
 
-/**
- * Hashes the plain bytes only. Hashing the stored ones too would take a tenth of the processor time
- * of a restore.
- */
+/** Hashes only the plain bytes. Also hashing the stored bytes would take a tenth of the CPU time of a restore. */
 export function hashPlain(store: Store, key: string, options: ContentOptions): Promise<PlainFigures> {
   return hashDecoded(readStored(store, key, options), key, options);
 }
 
 /**
- * Hashes the stored bytes only, and passes the plain ones on. There are fewer stored bytes, which
- * saves a sixth of the processor time of a restore (docs/decisions/restore-and-members.md).
+ * Hashes only the stored bytes, and passes the plain bytes to `onPlain`. There are fewer stored bytes, which saves a
+ * sixth of the CPU time of a restore (docs/decisions/restore-and-members.md).
  * @throws WardenError `key-missing`, `verification-failed`
  */
 export async function hashSealed(store: Store, key: string, options: ContentOptions): Promise<DecodedFigures> {
@@ -116,7 +110,7 @@ async function hashDecoded(source: AsyncIterable<Buffer>, key: string, options: 
 
 /**
  * Decodes `source` and passes the blocks to `onPlain`.
- * @param done gets each block afterwards, and frees its memory
+ * @param done receives each block afterwards, and frees its memory
  * @returns the number of plain bytes
  */
 async function passPlain(
@@ -156,10 +150,7 @@ function createHasher({ expectedBytes = 0 }: ContentOptions): HashThread {
   return expectedBytes < THREAD_FROM ? hashHere() : createHashThread();
 }
 
-/**
- * Hashes in this thread. It frees each buffer at once, because V8 would let 100 MiB of them pile
- * up.
- */
+/** Hashes in the current thread. Each buffer is freed immediately, because V8 would let 100 MiB of them accumulate. */
 function hashHere(): HashThread {
   const sha256 = createHash('sha256');
   return {
@@ -172,7 +163,7 @@ function hashHere(): HashThread {
   };
 }
 
-/** Copies the bytes if their buffer shares its memory, which those of the decoder hardly ever do. */
+/** Copies the bytes if they share their ArrayBuffer, which is rare for decoder output. */
 function unshared(bytes: Buffer): Buffer<ArrayBuffer> {
   const { buffer } = bytes;
   if (buffer instanceof ArrayBuffer && buffer.byteLength === bytes.length) return bytes as Buffer<ArrayBuffer>;
@@ -187,7 +178,7 @@ export function decodeStream(store: Store, key: string, options: OpenOptions): A
 
 /**
  * Streams the plain bytes of an archive.
- * @param name its suffixes tell the format; without suffixes, the first bytes do
+ * @param name its suffixes determine the format; without suffixes, the first bytes do
  * @throws WardenError `key-missing`, `verification-failed`
  */
 export async function* decodeBytes(source: AsyncIterable<Buffer>, name: string, options: DecodeOptions): AsyncGenerator<Buffer> {
@@ -215,8 +206,8 @@ async function takeHeader(stored: ByteQueue, options: DecodeOptions): Promise<Ag
 
 /**
  * Streams an object.
- * @param look gets each chunk first
- * @param done gets each chunk when the next one is requested, and frees its memory
+ * @param look receives each chunk before it is yielded
+ * @param done receives each chunk when the next one is requested, and frees its memory
  */
 async function* readStored(
   store: Store,

@@ -3,10 +3,7 @@ import { dirname } from 'node:path';
 import { asError, WardenError } from '../errors.ts';
 import { roomIn } from '../store/local/room.ts';
 
-/**
- * EDQUOT: the user's quota is used up. EFBIG: the limit of the process (ulimit -f) or of the file
- * system is reached.
- */
+/** EDQUOT: the user's quota is exceeded. EFBIG: the file size limit of the process (ulimit -f) or of the file system is reached. */
 const FULL: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EFBIG']);
 
 /**
@@ -19,29 +16,29 @@ export async function diskError(thrown: unknown, verb: string, path: string, nee
   const code = (error as NodeJS.ErrnoException).code ?? '';
   const [reason, hint] = REASONS[code] ?? [code === '' ? error.message : code];
   if (FULL.has(code)) {
-    // The error is useful without this figure.
+    // The error is still useful if the free space is unknown.
     const free = await roomIn(dirname(path)).catch(() => undefined);
     return new WardenError(
       'disk-full',
       `cannot ${verb} ${path}: ${reason}, ${free ?? 'unknown'} bytes free, about ${neededBytes} more needed`,
-      { hint: 'free space on this disk, or keep the spool on a larger one', cause: error },
+      { hint: 'free up space on this disk, or move the spool to a larger disk', cause: error },
     );
   }
   return new WardenError('disk-failed', `cannot ${verb} ${path}: ${reason}`, { hint, cause: error });
 }
 
-const NO_ACCESS = 'give the user that runs etcd-warden access to this path and its parent folders';
+const NO_ACCESS = 'give the user that runs etcd-warden access to this path and its parent directories';
 
 const REASONS: Readonly<Record<string, readonly [reason: string, hint?: string]>> = {
   ENOSPC: ['no space left on the device (ENOSPC)'],
-  EDQUOT: ['disk quota used up (EDQUOT)'],
+  EDQUOT: ['disk quota exceeded (EDQUOT)'],
   EFBIG: ['the file would be larger than allowed (EFBIG)'],
-  EIO: ['the device failed (EIO)', 'written data may be lost: read the kernel log, and do not trust this disk'],
-  EROFS: ['the file system is read-only (EROFS)', 'most file systems become read-only after an error: read the kernel log'],
+  EIO: ['the device failed (EIO)', 'written data may be lost: check the kernel log, and do not trust this disk'],
+  EROFS: ['the file system is read-only (EROFS)', 'most file systems become read-only after an error: check the kernel log'],
   EACCES: ['permission denied (EACCES)', NO_ACCESS],
   EPERM: ['not permitted (EPERM)', NO_ACCESS],
-  ENOENT: ['no such folder (ENOENT)'],
-  ENOTDIR: ['a part of the path is not a folder (ENOTDIR)'],
+  ENOENT: ['no such directory (ENOENT)'],
+  ENOTDIR: ['a component of the path is not a directory (ENOTDIR)'],
   EEXIST: ['it already exists (EEXIST)'],
   ELOOP: ['it is a symbolic link (ELOOP)'],
 };

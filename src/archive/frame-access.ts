@@ -9,13 +9,10 @@ import { checkOf, type Notes } from './notes.ts';
 import { decodeFrame, MAX_FRAME_LENGTH, tooLarge } from './frames.ts';
 import { FOOTER_LENGTH, type Frame, frameAt, indexFrames, parseSeekTable, seekTableLength } from './seek-table.ts';
 
-/**
- * Decoded frames that stay in memory, because a walk down a tree returns to the upper pages again
- * and again.
- */
+/** The size of the cache of decoded frames. Tree lookups return to the upper pages repeatedly. */
 const CACHE_BYTES = 8 * 2 ** 20;
 
-/** Holds the seek table of an 8 GiB database, so that one request fetches it. */
+/** This is large enough to fetch the seek table of an 8 GiB database in one request. */
 const FIRST_TAIL = 2 ** 16 + 2 ** 10;
 
 /** Reads the seek table at the end of `inner`. @throws WardenError `not-seekable` */
@@ -23,14 +20,14 @@ export async function readSeekTable(inner: RandomAccess, signal?: AbortSignal): 
   const tail = await inner.read(Math.max(0, inner.size - FIRST_TAIL), Math.min(inner.size, FIRST_TAIL), signal);
   const length = seekTableLength(tail.subarray(Math.max(0, tail.length - FOOTER_LENGTH)));
   if (length > inner.size)
-    throw new WardenError('not-seekable', `the seek table declares a length of ${length} bytes, the file has only ${inner.size}`);
+    throw new WardenError('not-seekable', `the seek table declares a length of ${length} bytes, but the file has only ${inner.size}`);
   const table = length <= tail.length ? tail.subarray(tail.length - length) : await inner.read(inner.size - length, length, signal);
   return parseSeekTable(table, inner.size - length);
 }
 
 /**
- * @param checks from an earlier pass over the same frames
- * @throws WardenError `verification-failed` on reads, also when a frame does not fit to its check
+ * @param checks the frame checksums from an earlier pass over the same frames
+ * @throws WardenError `verification-failed` on reads, including when a frame does not match its checksum
  */
 export function frameAccess(inner: RandomAccess, frames: readonly Frame[], checks?: Notes['checks']): RandomAccess {
   const index = indexFrames(frames);
@@ -64,10 +61,13 @@ export function frameAccess(inner: RandomAccess, frames: readonly Frame[], check
       const at = index.storedOffsets[frame]! - start;
       const bytes = stored.subarray(at, at + storedLength);
       if (checks !== undefined && checkOf(bytes) !== checks[frame])
-        throw new WardenError('verification-failed', `frame ${frame} differs from the one that was read before`);
+        throw new WardenError('verification-failed', `frame ${frame} has changed since it was first read`);
       const plain = await decodeFrame(bytes, `frame ${frame}`);
       if (plain.length !== plainLength)
-        throw new WardenError('verification-failed', `frame ${frame} holds ${plain.length} bytes, the seek table says ${plainLength}`);
+        throw new WardenError(
+          'verification-failed',
+          `frame ${frame} contains ${plain.length} bytes, but the seek table lists ${plainLength}`,
+        );
       decoded.push(plain);
     }
     return decoded;

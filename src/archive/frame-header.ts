@@ -1,21 +1,21 @@
 /**
- * Parses the headers of zstd frames and blocks, which tell a frame's length without decoding it. We
- * cut files into frames ourselves, because Node 24's decoder silently drops data when one call gets
- * more than one frame (nodejs/node#64741).
+ * Parses zstd frame and block headers, which give a frame's length without decoding it. We split files into frames
+ * ourselves, because Node 24's decoder silently drops data when one call receives more than one frame
+ * (nodejs/node#64741).
  *
- * Format: RFC 8878, sections 3.1.1 (frames), 3.1.1.2 (blocks) and 3.1.2 (skippable frames). All
- * integers are little-endian.
+ * Format: RFC 8878, sections 3.1.1 (frames), 3.1.1.2 (blocks) and 3.1.2 (skippable frames). All integers are
+ * little-endian.
  */
 
 export const ZSTD_MAGIC = 0xfd2fb528;
-const SKIPPABLE_MAGIC = 0x184d2a50; // the low four bits are free
+const SKIPPABLE_MAGIC = 0x184d2a50; // the low four bits may have any value
 
-/** Magic, descriptor, window, dictionary id and content size, each at its longest. */
+/** The sum of the maximum lengths of magic number, descriptor, window, dictionary ID and content size. */
 export const MAX_FRAME_HEADER_LENGTH = 18;
 export const BLOCK_HEADER_LENGTH = 3;
 export const CHECKSUM_LENGTH = 4;
 
-/** The byte after the magic number, and its flag for a checksum. */
+/** The descriptor is the byte after the magic number. One of its flags indicates a checksum. */
 export const DESCRIPTOR_AT = 4;
 export const DESCRIPTOR_CHECKSUM = 4;
 
@@ -29,7 +29,7 @@ export interface FrameHeader {
   readonly checksum: boolean;
 }
 
-/** @returns undefined when the bytes are too few, or not the beginning of a zstd frame */
+/** @returns undefined if there are too few bytes, or they are not the start of a zstd frame */
 export function parseFrameHeader(bytes: Buffer): FrameHeader | undefined {
   if (bytes.length < 5 || bytes.readUInt32LE(0) !== ZSTD_MAGIC) return undefined;
   const descriptor = bytes.readUInt8(DESCRIPTOR_AT);

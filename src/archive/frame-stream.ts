@@ -1,7 +1,4 @@
-/**
- * Decodes a zstd file from beginning to end. It accepts any .zst file, with or without a seek
- * table.
- */
+/** Decodes a zstd file sequentially. Any .zst file is accepted, with or without a seek table. */
 import { WardenError } from '../errors.ts';
 import type { ByteQueue } from './byte-queue.ts';
 import {
@@ -22,22 +19,17 @@ import { type Frame, parseSeekTable, SEEK_TABLE_MAGIC } from './seek-table.ts';
  */
 const MAX_STORED_LENGTH = MAX_FRAME_LENGTH + 2 ** 20;
 
-/**
- * Our seek table of a 1 TiB database has 8 MiB. We know no skippable frames of other programs that
- * are larger.
- */
+/** Our seek table for a 1 TiB database takes 8 MiB. No other tool is known to write larger skippable frames. */
 const MAX_SKIPPABLE_LENGTH = 64 * 2 ** 20;
 
-/**
- * Frames that are decoded ahead, to keep the thread pool busy. Large foreign frames are decoded one
- * by one.
- */
+/** The number of frames that are decoded ahead, to keep the thread pool busy. Large frames from other tools are decoded one at a time. */
 const AHEAD = 6;
 
 /**
- * Yields the plain bytes in file order. At the end, a seek table must agree with the frames.
- * Otherwise only a later read from the middle of the file would fail.
- * @param notes gets the frames. Their checksums are not compared then: the caller compares a hash of all stored bytes.
+ * Yields the plain bytes in file order. A seek table at the end must match the frames; otherwise a bad table would go
+ * unnoticed until a later random read.
+ * @param notes receives the frames. If it is given, frame checksums are not verified: the caller verifies a hash of all
+ *   stored bytes.
  * @throws WardenError `verification-failed` naming the first damaged frame
  */
 export async function* decodeFrames(queue: ByteQueue, notes?: Notes): AsyncGenerator<Buffer> {
@@ -88,7 +80,7 @@ async function* drain(decoding: Promise<Buffer>[], frames: Frame[], keep: number
 
 async function takeFrame(queue: ByteQueue, place: string): Promise<Buffer> {
   const header = parseFrameHeader(queue.peek(MAX_FRAME_HEADER_LENGTH));
-  if (header === undefined) throw failed(`${place} is damaged: it does not begin with a zstd frame header`);
+  if (header === undefined) throw failed(`${place} is damaged: it does not start with a zstd frame header`);
   if (Math.max(header.contentLength ?? 0, header.windowLength) > MAX_FRAME_LENGTH) throw tooLarge(place);
   let length = header.headerLength;
   for (let last = false; !last;) {
@@ -123,7 +115,9 @@ async function skip(queue: ByteQueue, contentLength: number, frames: readonly Fr
     (frame, i) => frame.storedLength !== listed[i]?.storedLength || frame.plainLength !== listed[i].plainLength,
   );
   if (differing !== -1 || listed.length !== frames.length) {
-    throw failed(`all frames are intact, but the seek table gives other lengths for frame ${differing === -1 ? frames.length : differing}`);
+    throw failed(
+      `all frames are intact, but the seek table lists different lengths for frame ${differing === -1 ? frames.length : differing}`,
+    );
   }
 }
 

@@ -15,7 +15,7 @@ function compressor(lanes: number): FrameCompressor {
 }
 
 describe('frames', () => {
-  test('each frame holds its content size and decodes to its own input, for several lanes', async () => {
+  test('each frame declares its content size and decodes to its own input, for several lanes', async () => {
     const random = seeded(1);
     const plains = Array.from({ length: 24 }, (_, i) => {
       const plain = random.fill(Buffer.alloc(i === 23 ? 7 : 1 + random.below(FRAME_LENGTH)));
@@ -45,14 +45,14 @@ describe('frames', () => {
     await expect(made.compress(Buffer.from('late'))).rejects.toThrow(/destroyed/);
   });
 
-  test('any flipped bit and any cut is an error that names the frame', async () => {
+  test('any flipped bit and any truncation is an error that names the frame', async () => {
     const plain = Buffer.from('a snapshot, or something like it. '.repeat(40));
     const frame = await compressor(1).compress(plain);
     for (let at = 0; at < frame.length; at += 1) {
       for (const bit of [1, 16, 128]) {
         const bad = Buffer.from(frame);
         bad[at]! ^= bit;
-        // The descriptor has unused and reserved bits; a decoder may ignore the first. The content must be right all the same.
+        // The descriptor has unused and reserved bits, and a decoder may ignore the unused ones. The content must still be correct.
         const outcome = await decodeFrame(bad, 'frame 7').catch((error: unknown) => error);
         if (Buffer.isBuffer(outcome)) expect(outcome.equals(plain)).toBe(true);
         else expect(outcome).toMatchObject({ code: 'verification-failed', message: expect.stringContaining('frame 7') as string });
@@ -61,14 +61,14 @@ describe('frames', () => {
     }
   });
 
-  test('a frame that declares more than 128 MiB is refused before any memory is taken', async () => {
+  test('a frame that declares more than 128 MiB is refused before any memory is allocated', async () => {
     const huge = Buffer.from('28b52ffda0000000080100000000', 'hex'); // single segment, content size 0x08000000 = 128 MiB: allowed, but damaged
     await expect(decodeFrame(huge, 'frame 0')).rejects.toThrow(/damaged/);
     huge.writeUInt32LE(0x08000001, 5);
     await expect(decodeFrame(huge, 'frame 0')).rejects.toThrow(/declares more than 128 MiB/);
   });
 
-  test('a foreign frame without a content size is decoded, up to the same limit', async () => {
+  test('a frame from another tool without a content size is decoded, up to the same limit', async () => {
     const plain = Buffer.alloc(300_000, 'foreign');
     const params = { [constants.ZSTD_c_contentSizeFlag]: 0 };
     const frame = zstdCompressSync(plain, { params });

@@ -14,10 +14,7 @@ import { parseFrameHeader } from './frame-header.ts';
  */
 export const FRAME_LENGTH = 2 ** 20;
 
-/**
- * A damaged or hostile header must not decide how much memory we take. This is zstd's own default
- * limit.
- */
+/** A damaged or malicious header must not control how much memory we allocate. This is zstd's own default limit. */
 export const MAX_FRAME_LENGTH = 128 * 2 ** 20;
 
 /**
@@ -27,41 +24,38 @@ export const MAX_FRAME_LENGTH = 128 * 2 ** 20;
 const LEVEL = 1;
 
 /**
- * A table and a window of a size that fits into the caches of a processor. On etcd's data they compress as well
- * as those of the level, in 8 % less time.
+ * The hash table and window are sized to fit in the CPU caches. On etcd data they compress as well as the level's
+ * defaults, in 8% less time.
  */
 const HASH_LOG = 13;
 const WINDOW_LOG = 18;
 
 /**
- * With room for the longest possible frame, zstd compresses straight into the output buffer; otherwise it copies
- * what it reads and what it writes. Frames share a buffer, so the last ones in it are copied: with half of this
- * length those are so many that a backup takes 5 % longer, with twice this length not noticeably fewer.
+ * If the output buffer has space for the longest possible frame, zstd compresses directly into it; otherwise zstd
+ * copies its input and its output. Frames share a buffer, so the last frames in each buffer are copied. At half this
+ * length, that makes a backup 5% slower; twice this length gains nothing noticeable.
  */
 const OUTPUT_BUFFER = 4 * FRAME_LENGTH;
 
-/**
- * More than the stored length of any frame that we write: ZSTD_COMPRESSBOUND, header, checksum, and
- * room.
- */
+/** An upper bound on the stored length of any frame that we write: ZSTD_COMPRESSBOUND plus header, checksum and a margin. */
 export const FRAME_BOUND = FRAME_LENGTH + (FRAME_LENGTH >> 8) + 1024;
 
 export interface FrameCompressor {
   /** Returns one complete frame. `plain` must not change until then. */
   compress(plain: Buffer): Promise<Buffer>;
   /**
-   * Call this in the order of `compress` for each frame that is no longer needed. It frees full output buffers: V8
-   * would let them pile up, and look for dead ones all the time.
+   * Call this for each frame that is no longer needed, in the order of `compress`. It frees full output buffers, which
+   * V8 would otherwise let accumulate while running garbage collection constantly.
    */
   done(frame: Buffer): void;
   close(): void;
 }
 
-/** @param most plain bytes that will probably come. Buffers for a few kilobytes would otherwise take 5 MiB */
+/** @param most the expected maximum number of plain bytes. Without it, compressing a few kilobytes would allocate 5 MiB. */
 export function createFrameCompressor(lanes: number, most = Infinity): FrameCompressor {
   const outputLength = most < FRAME_LENGTH ? FRAME_BOUND - FRAME_LENGTH + most : OUTPUT_BUFFER;
-  // ZSTD_e_end after every write makes each write one complete frame. Because zstd gets all input
-  // at once, it notes the content size in the frame (ZSTD_CCtx_init_compressStream2).
+  // ZSTD_e_end after every write makes each write one complete frame. Because zstd receives all input in one call, it
+  // records the content size in the frame (ZSTD_CCtx_init_compressStream2).
   const streamOptions = {
     params: {
       [constants.ZSTD_c_compressionLevel]: LEVEL,
@@ -83,9 +77,9 @@ export function createFrameCompressor(lanes: number, most = Infinity): FrameComp
       turn = (turn + 1) % lanes;
       const before = buffers[turn];
       buffers[turn] = buffer;
-      // A lane that uses another buffer is done with the one before.
+      // Once a lane has moved to a new buffer, it no longer uses the previous one.
       if (before !== buffer && before instanceof ArrayBuffer && before.byteLength === outputLength) before.transfer(0);
-      // A frame that began in one output buffer and ended in the next was copied into a buffer of its own.
+      // A frame that spanned two output buffers was copied into its own buffer.
       release(frame);
     },
     async compress(plain) {
@@ -104,7 +98,7 @@ export function createFrameCompressor(lanes: number, most = Infinity): FrameComp
  */
 export async function decodeFrame(stored: Buffer, place: string): Promise<Buffer> {
   const header = parseFrameHeader(stored);
-  if (header === undefined) throw damaged(place, 'it does not begin with a zstd frame header');
+  if (header === undefined) throw damaged(place, 'it does not start with a zstd frame header');
   const { contentLength, windowLength } = header;
   if (Math.max(contentLength ?? 0, windowLength) > MAX_FRAME_LENGTH) throw tooLarge(place);
   const limit = contentLength ?? MAX_FRAME_LENGTH;
@@ -123,8 +117,8 @@ export async function decodeFrame(stored: Buffer, place: string): Promise<Buffer
 
 export interface FrameDecoder {
   /**
-   * As {@link decodeFrame}, into a buffer that shares its memory with no other. A failure may also
-   * affect frames that are being decoded.
+   * Like {@link decodeFrame}, but decodes into a buffer that does not share its memory. A failure may also affect other
+   * frames that are being decoded.
    */
   decode(stored: Buffer, place: string): Promise<Buffer>;
   close(): void;
@@ -150,7 +144,7 @@ export function createFrameDecoder(lanes: number): FrameDecoder {
 
 export function tooLarge(place: string): WardenError {
   return new WardenError('verification-failed', `${place} declares more than ${MAX_FRAME_LENGTH / 2 ** 20} MiB and is refused`, {
-    hint: 'etcd-warden writes frames of 1 MiB; decompress a foreign file with `zstd -d --memory=2048MB` and name the plain file',
+    hint: 'etcd-warden writes frames of 1 MiB; if another tool wrote this file, decompress it with `zstd -d --memory=2048MB` and pass the decompressed file',
   });
 }
 
@@ -162,7 +156,7 @@ interface Lane {
 /**
  * Handles `count` frames at a time on the libuv thread pool. Each lane keeps its zstd context: a
  * new one per frame costs a quarter more CPU time when compressing (3.1 against 2.5 s/GiB), and a
- * third more when decoding, with 70 collections of the whole heap for 2 GiB.
+ * third more when decoding, with 70 full garbage collections for 2 GiB.
  */
 function createLanes(count: number, createStream: () => ZstdCompress | ZstdDecompress): Lane {
   const lanes = Array.from({ length: count }, () => createLane(createStream()));
@@ -200,7 +194,7 @@ function createLane(stream: ZstdCompress | ZstdDecompress): Lane {
       stream.write(input, (error) => {
         const output: unknown = error === null || error === undefined ? stream.read() : undefined;
         if (Buffer.isBuffer(output)) resolve(output);
-        else reject(failure ?? error ?? new Error('zstd gave no output'));
+        else reject(failure ?? error ?? new Error('zstd produced no output'));
       });
     });
   }
@@ -215,7 +209,7 @@ function createLane(stream: ZstdCompress | ZstdDecompress): Lane {
 }
 
 function checkLength(plain: Buffer, declared: number, place: string): void {
-  if (plain.length !== declared) throw damaged(place, `it holds ${plain.length} plain bytes and declares ${declared}`);
+  if (plain.length !== declared) throw damaged(place, `it contains ${plain.length} plain bytes, but declares ${declared}`);
 }
 
 function damaged(place: string, why: string, cause?: unknown): WardenError {

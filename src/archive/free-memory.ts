@@ -1,9 +1,8 @@
 /**
- * Collects dead network buffers early. They lie outside V8's heap, and V8 sees only small objects:
- * it lets 70 MB of them pile up. Collecting the young generation every few megabytes reuses their
- * pages. On a stream of 513 MB the peak was 119 MiB instead of 180 (106 before it began), with a
- * quarter less processor time. `--max-semi-space-size` does the same, but only when given at
- * process start.
+ * Collects unreferenced network buffers early. They live outside the V8 heap, so V8 sees only small objects and lets 70
+ * MB of buffers accumulate. Collecting the young generation every few megabytes reuses their pages. On a 513 MB stream,
+ * memory peaked at 119 MiB instead of 180 (106 before the stream started), with a quarter less CPU time.
+ * `--max-semi-space-size` has the same effect, but only if it is set at process start.
  */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
@@ -34,9 +33,8 @@ export function collectGarbage(): void {
 }
 
 /**
- * Enables `gc` for one new context only. This also turns concurrent marking off: in every third run
- * or so its threads went on for as long as buffers came, and took 3 CPU seconds of a backup of 2
- * GiB for a heap of 20 MiB.
+ * Enables `gc` for one new context only. This also disables concurrent marking: in about every third run, its threads
+ * kept running as long as buffers arrived, and spent 3 CPU seconds on a 20 MiB heap during a 2 GiB backup.
  */
 function collector(): Collect {
   if (collect !== undefined) return collect;

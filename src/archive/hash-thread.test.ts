@@ -2,7 +2,7 @@ import { createHash, randomFillSync } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { createHashThread } from './hash-thread.ts';
 
-test('a thread hashes buffers in order, and takes their memory over', async () => {
+test('a thread hashes buffers in order, and takes ownership of their memory', async () => {
   const expected = createHash('sha256');
   const thread = createHashThread();
   for (let length = 0; length < 40; length += 1) {

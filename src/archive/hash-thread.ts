@@ -1,7 +1,6 @@
 /**
- * Computes SHA-256 in a thread of its own. Hashing is the most expensive step for the plain bytes
- * of a backup, and no other step waits for it. The thread takes buffers over without copying, and
- * frees each one right after hashing it.
+ * Computes SHA-256 in a worker thread. Hashing is the most expensive step for the plain bytes of a backup, and no other
+ * step depends on it. Buffers are transferred to the thread without copying, and freed as soon as they are hashed.
  */
 import { once } from 'node:events';
 import { extname } from 'node:path';
@@ -10,18 +9,16 @@ import { Worker } from 'node:worker_threads';
 import { zstdDecompressSync } from 'node:zlib';
 import { asError } from '../errors.ts';
 
-/** Buffers that may wait for the thread, so that the decoder can run ahead. */
+/** The number of buffers that may be queued for the thread, so that the decoder can run ahead. */
 const AHEAD = 6;
 
 /** The thread needs hardly any heap, and the default young generation would cost 10 MiB. */
 const LIMITS = { maxYoungGenerationSizeMb: 1, maxOldGenerationSizeMb: 16 };
 
 export interface HashThread {
-  /**
-   * Takes the buffer away, which must not share its memory. Await the result before the next call.
-   */
+  /** Takes ownership of the buffer, which must not share its memory. Await the result before the next call. */
   update(bytes: Buffer<ArrayBuffer>): void | Promise<void>;
-  /** Returns the hex digest of all bytes, and ends the thread. */
+  /** Returns the hex digest of all bytes, and stops the thread. */
   digest(): Promise<string>;
   close(): Promise<void>;
 }
@@ -31,7 +28,7 @@ export type HashInput = Uint8Array<ArrayBuffer> | undefined;
 /** Messages from the thread: undefined for each hashed buffer, then the digest. */
 export type HashOutput = string | undefined;
 
-/** The extension is .ts in a checkout and .js in dist. The single executable has no files, but compressed text. */
+/** The extension is .ts in a checkout and .js in dist. The single executable embeds the script as a compressed asset instead. */
 function startWorker(): Worker {
   if (isSea()) {
     const program = zstdDecompressSync(getAsset('hash-worker.js')).toString();

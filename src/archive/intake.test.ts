@@ -8,7 +8,7 @@ import type { Sealer } from './sealer.ts';
 const never = new AbortController().signal;
 const MESSAGE = 32_768;
 
-/** A sealer that keeps everything; every `slow`th write has to be waited for. */
+/** A fake archive writer that keeps all bytes. Every `slow`th write returns a promise. */
 function collector(slow = Infinity): { readonly sealer: Sealer; readonly bytes: () => Buffer } {
   const parts: Buffer[] = [];
   let calls = 0;
@@ -35,7 +35,7 @@ function sha256(bytes: Buffer): Buffer {
   return createHash('sha256').update(bytes).digest();
 }
 
-/** What a member sends for a database. */
+/** Returns the messages that a member sends for a database. */
 function messagesOf(database: Buffer, version = '3.6.0'): SnapshotPiece[] {
   const messages: SnapshotPiece[] = [];
   for (let at = 0; at < database.length; at += MESSAGE) {
@@ -89,19 +89,19 @@ describe('intake', () => {
     expect((await take(messagesOf(even))).databaseBytes).toBe(even.length);
   });
 
-  test('fault 16: the version is absent before 3.6, and empty while a database has none', async () => {
+  test('the version is absent before 3.6, and empty while a database has none', async () => {
     expect((await take(messagesOf(database, ''))).storageVersion).toBeUndefined();
     expect((await take(messagesOf(database).map(({ blob, remaining }) => ({ blob, remaining })))).storageVersion).toBeUndefined();
   });
 
-  test('fault 4: a stream that ends cleanly without the hash is rejected: "snapshot missing hash"', async () => {
+  test('a stream that ends cleanly without the hash is rejected: "snapshot missing hash"', async () => {
     await expect(take(messagesOf(database).slice(0, -1))).rejects.toMatchObject({
       code: 'snapshot-missing-hash',
       message: expect.stringContaining('snapshot missing hash') as string,
     });
   });
 
-  test('fault 7: a last chunk that is one byte too short is a wrong length', async () => {
+  test('a last chunk that is one byte short is rejected as the wrong length', async () => {
     const messages = messagesOf(database);
     const data = messages.at(-2)!;
     const short = [...messages.slice(0, -2), { ...data, blob: data.blob.subarray(0, -1) }, messages.at(-1)!];
@@ -130,7 +130,7 @@ describe('intake', () => {
     });
   });
 
-  test('a lost message and extra bytes at the end are a wrong length', async () => {
+  test('a lost message and extra bytes at the end are rejected as the wrong length', async () => {
     const messages = messagesOf(database);
     await expect(take([messages[0]!, ...messages.slice(2)])).rejects.toMatchObject({ code: 'snapshot-wrong-length' });
     await expect(take([...messages, { blob: Buffer.alloc(1), remaining: 0 }])).rejects.toMatchObject({ code: 'snapshot-wrong-length' });
@@ -138,7 +138,7 @@ describe('intake', () => {
     await expect(take([{ blob: Buffer.alloc(0), remaining: 0 }])).rejects.toMatchObject({ code: 'snapshot-wrong-length' });
   });
 
-  test('any flipped bit is a hash mismatch, also in the trailer', async () => {
+  test('any flipped bit is a hash mismatch, including in the trailer', async () => {
     const random = seeded(9);
     for (let i = 0; i < 20; i += 1) {
       const messages = messagesOf(database).map((message) => ({ ...message, blob: Buffer.from(message.blob) }));
@@ -180,7 +180,7 @@ describe('intake', () => {
     ]);
   });
 
-  test('an abort ends the intake, also when the stream ends at the same time', async () => {
+  test('an abort stops the transfer, even if the stream ends at the same time', async () => {
     const stop = new AbortController();
     await expect(take(messagesOf(database), { signal: stop.signal, onProgress: () => stop.abort(new Error('stop')) })).rejects.toThrow(
       'stop',
@@ -188,7 +188,7 @@ describe('intake', () => {
     await expect(take([], { signal: stop.signal })).rejects.toThrow('stop');
   });
 
-  test('throws errors of the stream unchanged', async () => {
+  test('rethrows stream errors unchanged', async () => {
     async function* broken(): AsyncGenerator<SnapshotPiece[]> {
       yield messagesOf(database).slice(0, 1);
       throw new Error('connection reset');

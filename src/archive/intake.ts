@@ -4,7 +4,7 @@
  *
  * etcd sends messages of up to 32 KiB with the number of remaining bytes, then the SHA-256 with
  * remaining 0 (api/v3rpc/maintenance.go). If the length is a multiple of 32 KiB, the last data
- * message already says 0, so only the end of the stream marks the end.
+ * message already reports 0, so only the end of the stream marks the end.
  */
 import { asError, WardenError } from '../errors.ts';
 import type { Sealer } from './sealer.ts';
@@ -12,41 +12,35 @@ import type { Sealer } from './sealer.ts';
 /** The SHA-256 of the database, which `etcdctl snapshot save` appends. */
 export const TRAILER_LENGTH = 32;
 
-/**
- * The smallest page of bbolt. etcdctl and etcdutl use size % 512 to tell whether a file has a
- * trailer.
- */
+/** The smallest bbolt page size. etcdctl and etcdutl use size % 512 to detect whether a file has a trailer. */
 const SMALLEST_PAGE = 512;
 
 export interface SnapshotPiece {
   readonly blob: Buffer;
-  /** Bytes of the database that are still to come. */
+  /** The number of database bytes that have not been sent yet. */
   readonly remaining: number;
   readonly version?: string | undefined;
 }
 
 export interface IntakeOptions {
   readonly signal: AbortSignal;
-  /**
-   * Gets the length of the database before the first write, and may throw when the disk is too
-   * small.
-   */
+  /** Receives the database size before the first write, and may throw if there is not enough disk space. */
   readonly onTotal?: ((databaseBytes: number) => void | Promise<void>) | undefined;
   readonly onProgress?: ((databaseBytes: number, totalBytes: number) => void) | undefined;
 }
 
 export interface Intake {
   readonly databaseBytes: number;
-  /** Hex. */
+  /** The digest is hex-encoded. */
   readonly databaseSha256: string;
-  /** Only etcd 3.6 and later send one. */
+  /** Only etcd 3.6 and later send a storage version. */
   readonly storageVersion: string | undefined;
 }
 
 /**
- * The caller then finishes the sealer, or aborts it if this throws.
+ * Writes the stream to the archive writer. The caller then finishes the writer, or aborts it if this throws.
  * @throws WardenError `snapshot-incomplete`, `snapshot-missing-hash`, `snapshot-hash-mismatch`,
- * `snapshot-wrong-length`, and errors of the sealer
+ *   `snapshot-wrong-length`, and errors from the writer
  */
 export async function takeSnapshot(
   batches: AsyncIterable<readonly SnapshotPiece[]>,
@@ -70,7 +64,7 @@ export async function takeSnapshot(
       const ofDatabase = Math.min(blob.length, Math.max(0, total - received));
       if (ofDatabase > 0) {
         const promised = received + blob.length + remaining;
-        // The stream did not end early: this message is short, or an earlier one is lost.
+        // The stream did not end early: this message is short, or an earlier one was lost.
         if (promised !== total)
           throw wrongLength(`the member announced ${total} bytes, then ${promised} (size % 512 is ${promised % SMALLEST_PAGE})`);
         const full = sealer.write(ofDatabase === blob.length ? blob : blob.subarray(0, ofDatabase));
@@ -99,14 +93,14 @@ async function close(
   if (total === undefined || received < total) {
     const when = total === undefined ? 'before its first byte' : `after ${received} of ${total} bytes`;
     throw new WardenError('snapshot-incomplete', `the snapshot stream ended ${when}`, {
-      hint: 'the member was probably stopped; if there is another one, it is tried next',
+      hint: 'the member was probably stopped; another member is tried next, if there is one',
     });
   }
   if (received === total) {
     throw new WardenError(
       'snapshot-missing-hash',
-      `snapshot missing hash: the stream ended after all ${total} bytes, but before the SHA-256 of the member`,
-      { hint: 'the snapshot cannot be checked; the member was probably stopped at the last moment' },
+      `snapshot missing hash: the stream ended after all ${total} bytes, but before the member sent its SHA-256`,
+      { hint: 'the snapshot cannot be verified; the member was probably stopped just before the end of the stream' },
     );
   }
   if (received !== total + TRAILER_LENGTH) {
@@ -118,8 +112,8 @@ async function close(
   if (!ours.equals(trailer)) {
     throw new WardenError(
       'snapshot-hash-mismatch',
-      `the SHA-256 of the snapshot is ${ours.toString('hex')}, the member sent ${trailer.toString('hex')}`,
-      { hint: 'bytes changed on the network or in the memory of one machine' },
+      `the SHA-256 of the snapshot is ${ours.toString('hex')}, but the member sent ${trailer.toString('hex')}`,
+      { hint: 'the data was corrupted on the network or in the memory of one of the hosts' },
     );
   }
   const full = sealer.write(trailer);
@@ -128,5 +122,5 @@ async function close(
 }
 
 function wrongLength(sentence: string): WardenError {
-  return new WardenError('snapshot-wrong-length', `the snapshot has a wrong length: ${sentence}`);
+  return new WardenError('snapshot-wrong-length', `the snapshot has the wrong length: ${sentence}`);
 }

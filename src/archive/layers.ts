@@ -1,12 +1,12 @@
 /**
- * Tells whether an archive is encrypted or compressed. Its name decides: otherwise one damaged
- * first byte would turn a compressed file into a plain one.
+ * Detects whether an archive is encrypted or compressed. The name is authoritative: otherwise a damaged first byte
+ * would make a compressed file look like a plain one.
  */
 import { WardenError } from '../errors.ts';
 import { isAge } from './age.ts';
 import { skippableLength, ZSTD_MAGIC } from './frame-header.ts';
 
-/** The number of first bytes that these functions need. */
+/** The number of leading bytes that these functions need. */
 export const MAGIC_LENGTH = 22;
 
 /**
@@ -16,17 +16,17 @@ export const MAGIC_LENGTH = 22;
 export function isEncrypted(name: string, start: Buffer): boolean {
   if (isAge(start)) return true;
   if (name.endsWith('.age'))
-    throw new WardenError('verification-failed', `${name} does not begin as an age file: it is damaged, or its name is wrong`);
+    throw new WardenError('verification-failed', `${name} does not start with an age header: it is damaged, or its name is wrong`);
   return false;
 }
 
 /**
  * @param start the first decrypted bytes.
- * @throws WardenError `verification-failed` when the name says .zst and the bytes do not
+ * @throws WardenError `verification-failed` when the name has the suffix .zst and the bytes are not a zstd file
  */
 export function isCompressed(name: string, start: Buffer): boolean {
   if (skippableLength(start) !== undefined || (start.length >= 4 && start.readUInt32LE(0) === ZSTD_MAGIC)) return true;
   if (/\.zst(\.age)?$/u.test(name))
-    throw new WardenError('verification-failed', `${name} does not begin as a zstd file: it is damaged, or its name is wrong`);
+    throw new WardenError('verification-failed', `${name} does not start with a zstd header: it is damaged, or its name is wrong`);
   return false;
 }

@@ -1,7 +1,7 @@
 /**
- * What a pass over an archive notes, so that parts of it can be read again at any place, as long as it has not changed
- * since. Otherwise parts of two files could pass as one when a sync or a rollback replaces the object. Size and time may
- * not change with the content, and not every S3 server honours If-Match.
+ * What a sequential pass records about an archive, so that any part can be re-read later, provided that the archive has
+ * not changed. Without this check, parts of two files could be mistaken for one when a sync or a rollback replaces the
+ * object. Size and modification time may not change with the content, and not every S3 server honors If-Match.
  */
 import { crc32 } from 'node:zlib';
 import type { AgeKey } from './age.ts';
@@ -9,10 +9,10 @@ import { CHECKSUM_LENGTH, DESCRIPTOR_AT, DESCRIPTOR_CHECKSUM, parseFrameHeader }
 import type { Frame } from './seek-table.ts';
 
 export interface Notes {
-  /** Of an encrypted archive. */
+  /** The key is set only for an encrypted archive. */
   key: AgeKey | undefined;
   readonly frames: Frame[];
-  /** For each frame the result of {@link checkOf}. */
+  /** The result of {@link checkOf} for each frame. */
   readonly checks: number[];
 }
 
@@ -20,15 +20,18 @@ export function createNotes(): Notes {
   return { key: undefined, frames: [], checks: [] };
 }
 
-/** The frame's own checksum of its content, which costs nothing. Other programs may write frames without one. */
+/**
+ * Returns the frame's own content checksum, which costs nothing. Falls back to CRC32, because other tools may write
+ * frames without a checksum.
+ */
 export function checkOf(frame: Buffer): number {
   return hasChecksum(frame) ? frame.readUInt32LE(frame.length - CHECKSUM_LENGTH) : crc32(frame);
 }
 
 /**
- * Removes the checksum from a frame. To compute it takes a tenth of the decoder's time, and the caller compares a hash of
- * all stored bytes anyway.
- * @param frame is changed
+ * Removes the checksum from a frame. Computing it takes a tenth of the decoder's time, and the caller verifies a hash
+ * of all stored bytes anyway.
+ * @param frame is modified in place
  */
 export function withoutChecksum(frame: Buffer): Buffer {
   if (!hasChecksum(frame)) return frame;

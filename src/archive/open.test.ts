@@ -84,7 +84,7 @@ describe('reading archives', () => {
     }
   });
 
-  test('a short read fetches a few hundred KiB, and a read next to it nothing', async () => {
+  test('a short read sends one request, and a nearby read sends none', async () => {
     const open = await openObject(store, 'b.db.zst.age', { signal, identities });
     store.calls.length = 0;
     await open.read(3 * FRAME_LENGTH + 100, 16);
@@ -100,7 +100,7 @@ describe('reading archives', () => {
       return reopenObject(store, key, storedBytes, { notes, signal });
     }
 
-    test('can be read at any place, without a request before', async () => {
+    test('can be read at any offset, without a preliminary request', async () => {
       const open = await pass();
       for (const [at, length] of [
         [0, 1],
@@ -112,7 +112,7 @@ describe('reading archives', () => {
       expect(open.size).toBe(LENGTH);
     });
 
-    test('is not read any more where another archive has replaced it', async () => {
+    test('fails to read once a different archive has replaced it', async () => {
       const open = await pass();
       const { body, modified } = store.objects.get(key)!;
       const other = Buffer.from(plain);
@@ -136,7 +136,7 @@ describe('reading archives', () => {
     }
   });
 
-  test('hashStored and hashContent return the figures of the sealer', async () => {
+  test('hashStored and hashContent return the sizes and hashes of what was written', async () => {
     const { body } = store.objects.get('b.db.zst.age')!;
     const stored = await hashStored(store, 'b.db.zst.age', { signal });
     expect(stored).toMatchObject({ storedBytes: body.length, storedSha256: createHash('sha256').update(body).digest('hex') });
@@ -146,7 +146,7 @@ describe('reading archives', () => {
     expect(seen.at(-1)).toBe(body.length);
   });
 
-  test('errors name a missing object, a missing file and a folder', async () => {
+  test('errors name a missing object, a missing file and a directory', async () => {
     await expect(openObject(store, 'none', { signal })).rejects.toMatchObject({ code: 'object-missing' });
     await expect(openPath(join(folder, 'none'), { signal })).rejects.toMatchObject({ code: 'disk-failed' });
     await expect(openPath(folder, { signal })).rejects.toThrow(/not a file/);
@@ -159,7 +159,7 @@ describe('reading archives', () => {
     });
   });
 
-  test('a read finds that the file was truncated after it was opened', async () => {
+  test('a read detects that the file was truncated after it was opened', async () => {
     const path = join(folder, 'cut.db');
     writeFileSync(path, plain.subarray(0, 10_000));
     const open = await openPath(path, { signal });
@@ -170,7 +170,7 @@ describe('reading archives', () => {
 });
 
 describe('damage', () => {
-  test('property: fault 36: flipped bytes and truncation are errors, or do not change the plain bytes', async () => {
+  test('property: flipped bytes and truncation are errors, or do not change the plain bytes', async () => {
     const random = seeded(11);
     const small = plain.subarray(0, FRAME_LENGTH + 40_000);
     const recipient = await identityToRecipient(identity);
@@ -180,7 +180,7 @@ describe('damage', () => {
     ] as const) {
       for (let i = 0; i < 60; i += 1) {
         const bad = Buffer.from(body);
-        // Beginning, end and middle: headers and tables are short and matter most.
+        // Cover the start, end and middle: headers and tables are short and matter most.
         const at = [random.below(300), body.length - 1 - random.below(60), random.below(body.length)][i % 3]!;
         bad[at]! ^= 1 << random.below(8);
         const outcome = await collect(decodeBytes(inChunks(bad), name, { signal, identities })).catch((error: unknown) => error);
@@ -196,22 +196,25 @@ describe('damage', () => {
         const outcome = await collect(decodeBytes(inChunks(body.subarray(0, length)), name, { signal, identities })).catch(
           (error: unknown) => error,
         );
-        // A cut exactly behind the last frame takes only the seek table: the content is whole, and the stored hash tells.
+        // Truncating right after the last frame removes only the seek table. The content is complete, and the stored
+        // hash reveals the truncation.
         if (Buffer.isBuffer(outcome)) expect(outcome.equals(small), `${name} cut to ${length}`).toBe(true);
         else expect(outcome, `${name} cut to ${length}`).toMatchObject({ name: 'WardenError' });
       }
     }
   });
 
-  test('finds a wrong seek table when reading in file order and at random', async () => {
+  test('detects a wrong seek table in sequential and in random reads', async () => {
     const body = Buffer.from(store.objects.get('a.db.zst')!.body);
     const tableLength = encodeSeekTable(Array.from({ length: 6 }, () => ({ storedLength: 1, plainLength: 1 }))).length;
     const at = body.length - tableLength + 8;
     body.writeUInt32LE(body.readUInt32LE(at + 4) + 1, at + 4); // plain length of frame 0
-    await expect(collect(decodeBytes(inChunks(body), 'x.zst', { signal }))).rejects.toThrow(/seek table gives other lengths for frame 0/);
+    await expect(collect(decodeBytes(inChunks(body), 'x.zst', { signal }))).rejects.toThrow(
+      /seek table lists different lengths for frame 0/,
+    );
     await store.put('lie.zst', body, { signal });
     const open = await openObject(store, 'lie.zst', { signal });
-    await expect(open.read(10, 10)).rejects.toThrow(/frame 0 holds/);
+    await expect(open.read(10, 10)).rejects.toThrow(/frame 0 contains/);
     body.writeUInt32LE(body.readUInt32LE(at) + 1, at); // stored length: does not add up
     await expect(collect(decodeBytes(inChunks(body), 'x.zst', { signal }))).rejects.toThrow(
       /all frames are intact, but the seek table adds up/,
@@ -222,15 +225,15 @@ describe('damage', () => {
   });
 
   test('refuses a file whose content does not match its suffix', async () => {
-    await expect(collect(decodeBytes(inChunks(plain), 'x.db.zst', { signal }))).rejects.toThrow(/does not begin as a zstd file/);
-    await expect(collect(decodeBytes(inChunks(plain), 'x.db.zst.age', { signal }))).rejects.toThrow(/does not begin as an age file/);
+    await expect(collect(decodeBytes(inChunks(plain), 'x.db.zst', { signal }))).rejects.toThrow(/does not start with a zstd header/);
+    await expect(collect(decodeBytes(inChunks(plain), 'x.db.zst.age', { signal }))).rejects.toThrow(/does not start with an age header/);
     await expect(collect(decodeBytes(inChunks(Buffer.alloc(0)), 'x.db.zst', { signal }))).rejects.toMatchObject({
       code: 'verification-failed',
     });
     expect((await collect(decodeBytes(inChunks(Buffer.alloc(0)), 'x.db', { signal }))).length).toBe(0);
   });
 
-  test('foreign files without a seek table can only be decoded in file order', async () => {
+  test('files from other tools without a seek table can only be decoded sequentially', async () => {
     const one = zstdCompressSync(plain, { params: { [constants.ZSTD_c_contentSizeFlag]: 0, [constants.ZSTD_c_checksumFlag]: 0 } });
     const skippable = Buffer.from('502a4d180300000061626300', 'hex').subarray(0, 11);
     const many = Buffer.concat([
@@ -249,7 +252,7 @@ describe('damage', () => {
   test('refuses garbage after the frames, a reserved block and an oversized skippable frame', async () => {
     const frame = zstdCompressSync(Buffer.alloc(1000));
     await expect(collect(decodeBytes(inChunks(Buffer.concat([frame, Buffer.from('rubbish')])), 'x.zst', { signal }))).rejects.toThrow(
-      /frame 1 is damaged: it does not begin/,
+      /frame 1 is damaged: it does not start/,
     );
     const reserved = Buffer.from('28b52ffd200506000000', 'hex');
     await expect(collect(decodeBytes(inChunks(reserved), 'x.zst', { signal }))).rejects.toThrow(/reserved/);

@@ -19,7 +19,7 @@ export interface OpenOptions {
   readonly identities?: readonly string[] | undefined;
 }
 
-/** Gives the plain bytes: the file that `etcdctl snapshot save` writes. */
+/** Provides the plain bytes: the file that `etcdctl snapshot save` writes. */
 export interface OpenArchive extends RandomAccess {
   readonly encrypted: boolean;
   readonly compressed: boolean;
@@ -54,10 +54,11 @@ export async function openObject(store: Store, key: string, options: OpenOptions
 }
 
 /**
- * Opens a compressed object after a pass over it, without a request.
- * @param size of the stored object
- * @param notes of the pass
- * @throws WardenError on reads: `object-missing`; `verification-failed`, also when the object has changed since
+ * Reopens a compressed object after a sequential pass over it, without sending a request.
+ * @param size the size of the stored object
+ * @param notes what the pass recorded
+ * @throws WardenError on reads: `object-missing`; `verification-failed`, including when the object has changed since
+ *   the pass
  */
 export function reopenObject(
   store: Store,
@@ -77,7 +78,7 @@ async function objectAccess(store: Store, key: string, signal: AbortSignal): Pro
   return rangesOf(store, key, info.size, signal);
 }
 
-/** Each read is one range request. @param signal for reads that pass none */
+/** Each read is one range request. @param signal applies to reads that pass no signal of their own */
 function rangesOf(store: Store, key: string, size: number, signal: AbortSignal): RandomAccess {
   return checkedAccess(key, size, async (offset, length, own) => {
     const bytes = await store.get(key, { signal: own ?? signal, range: { offset, length } });
@@ -94,11 +95,11 @@ async function openLayers(stored: RandomAccess, name: string, options: OpenOptio
   return { ...plain, encrypted, compressed };
 }
 
-/** Holds the header of about 15 recipients. */
+/** This is large enough for a header with about 15 recipients. */
 const FIRST_READ = 4096;
 
 /**
- * Opens the header of an age file with the first identity that fits.
+ * Decrypts the header of an age file with the first matching identity.
  * @throws WardenError as {@link openHeader}
  */
 async function unlock(inner: RandomAccess, identities: readonly string[], signal?: AbortSignal): Promise<AgeKey> {
@@ -107,7 +108,7 @@ async function unlock(inner: RandomAccess, identities: readonly string[], signal
   return openHeader(whole ? first : await inner.read(0, Math.min(inner.size, MAX_HEADER_LENGTH), signal), identities);
 }
 
-/** @throws WardenError `verification-failed` when no age file can have the length of `inner` */
+/** @throws WardenError `verification-failed` when the length of `inner` is not valid for an age file */
 function ageAccess(inner: RandomAccess, { headerLength, payloadKey }: AgeKey): RandomAccess {
   const stored = inner.size - headerLength;
   const chunks = Math.ceil(stored / SEALED_LENGTH);

@@ -1,11 +1,11 @@
-/** Formats that other programs unpack. zstd and age are missing, because etcd-warden reads them. */
+/** Formats that must be unpacked with another tool. zstd and age are not listed, because etcd-warden reads them. */
 export interface PackedFormat {
   readonly name: string;
   /** The command that prints the content of FILE. */
   readonly unpack: string;
 }
 
-/** By the bytes, as latin1, at a position. */
+/** Each format is recognized by its magic bytes (as latin1) at an offset. */
 const FORMATS: readonly (readonly [at: number, bytes: string, name: string, unpack: string])[] = [
   [0, '\x1f\x8b', 'a gzip file', 'gzip -dc FILE'],
   [0, '\xfd7zXZ\0', 'an xz file', 'xz -dc FILE'],

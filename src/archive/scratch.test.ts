@@ -11,19 +11,19 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-/** What the kernel says of our own descriptors that point into the folder. */
+/** Lists this process's file descriptors that point into the directory, as the kernel reports them. */
 function openFiles(): { readonly target: string; readonly mode: number; readonly fd: string }[] {
   return readdirSync('/proc/self/fd').flatMap((fd) => {
     try {
       const target = readlinkSync(`/proc/self/fd/${fd}`);
       return target.startsWith(folder) ? [{ fd, target, mode: statSync(`/proc/self/fd/${fd}`).mode & 0o7777 }] : [];
     } catch {
-      return []; // the descriptor of this very listing
+      return []; // this was the descriptor used for the listing itself
     }
   });
 }
 
-/** A disk in memory that takes `room` bytes, at most `step` in one call. */
+/** An in-memory disk that accepts `room` bytes in total, and at most `step` bytes per call. */
 function disk(options: { room?: number; step?: number; readError?: string; short?: boolean } = {}): {
   handle: ScratchHandle;
   bytes: Buffer;
@@ -35,13 +35,13 @@ function disk(options: { room?: number; step?: number; readError?: string; short
   const handle = {
     write(source: Buffer, at: number, length: number, position: number) {
       const bytesWritten = Math.min(length, room, options.step ?? Infinity);
-      if (bytesWritten === 0) return Promise.reject(Object.assign(new Error('ENOSPC: told to fail'), { code: 'ENOSPC' }));
+      if (bytesWritten === 0) return Promise.reject(Object.assign(new Error('ENOSPC: injected failure'), { code: 'ENOSPC' }));
       room -= bytesWritten;
       source.copy(bytes, position, at, at + bytesWritten);
       return Promise.resolve({ bytesWritten, buffer: source });
     },
     read(target: Buffer, at: number, length: number, position: number) {
-      if (options.readError !== undefined) return Promise.reject(Object.assign(new Error('told to fail'), { code: options.readError }));
+      if (options.readError !== undefined) return Promise.reject(Object.assign(new Error('injected failure'), { code: options.readError }));
       const bytesRead = options.short === true ? 0 : Math.min(length, options.step ?? Infinity);
       bytes.copy(target, at, position, position + bytesRead);
       return Promise.resolve({ bytesRead, buffer: target });
@@ -64,7 +64,7 @@ describe('scratch files', () => {
       const length = random.below(8) === 0 ? 300_001 : random.below(5000);
       const piece = Buffer.from(whole.subarray(at, at + length));
       await file.append(piece);
-      piece.fill(0); // may be used again
+      piece.fill(0); // the caller may reuse the buffer
       at += length;
     }
     expect(file.size).toBe(whole.length);
@@ -77,7 +77,7 @@ describe('scratch files', () => {
     await file.close();
   });
 
-  test('files are unlinked and have mode 0600, their folder has 0700, and closing frees the space', async () => {
+  test('files are unlinked and have mode 0600, their directory has 0700, and closing frees the space', async () => {
     const inside = join(folder, 'tmp');
     const scratch = createScratch(inside, { encrypted: false });
     const files = [await scratch.create(), await scratch.create()];
@@ -108,7 +108,7 @@ describe('scratch files', () => {
     expect((await file.read(3, 20)).equals(bytes.subarray(3, 23))).toBe(true);
   });
 
-  test('the error for a full disk gives path, free and needed bytes', async () => {
+  test('the error for a full disk reports the path and the free and needed bytes', async () => {
     const path = join(folder, 'warden-x');
     const file = new OpenScratch(disk({ room: 100 }).handle, path, false);
     await expect(file.append(Buffer.alloc(300))).rejects.toMatchObject({
@@ -119,7 +119,7 @@ describe('scratch files', () => {
     });
   });
 
-  test('takes more while earlier bytes are still on their way', async () => {
+  test('accepts appends while earlier appends are still in flight', async () => {
     for (const encrypted of [false, true]) {
       const file = await createScratch(folder, { encrypted }).create();
       const parts = Array.from({ length: 20 }, (_, i) => Buffer.alloc(1000 + i, i));
@@ -130,7 +130,7 @@ describe('scratch files', () => {
     }
   });
 
-  test('the error for a failing disk gives the path, and a read outside the file is refused', async () => {
+  test('the error for a failing disk reports the path, and a read outside the file is refused', async () => {
     const broken = new OpenScratch(disk({ readError: 'EIO' }).handle, '/x/y', false);
     await broken.append(Buffer.alloc(10));
     await expect(broken.read(0, 5)).rejects.toMatchObject({ code: 'disk-failed', message: 'cannot read /x/y: the device failed (EIO)' });
@@ -149,7 +149,7 @@ describe('scratch files', () => {
     expect(cut.closed()).toBe(true);
   });
 
-  test('a folder that cannot be created is an error', async () => {
+  test('a directory that cannot be created is an error', async () => {
     writeFileSync(join(folder, 'file'), '');
     await expect(createScratch(join(folder, 'file', 'below'), { encrypted: false }).create()).rejects.toMatchObject({
       code: 'disk-failed',

@@ -1,7 +1,6 @@
 /**
- * Scratch files hold on disk what does not fit into memory. They are unlinked as soon as they are
- * open, so a crash leaves nothing behind. For an encrypted backup they are encrypted too, because
- * free blocks of a disk keep their content.
+ * Scratch files hold data that does not fit in memory. They are unlinked as soon as they are opened, so a crash leaves
+ * nothing behind. For an encrypted backup they are encrypted too, because freed disk blocks keep their content.
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
@@ -61,7 +60,7 @@ export class OpenScratch implements ScratchFile {
     if (this.#key === undefined) return this.#write(bytes, from, bytes.length);
     for (let at = 0; at < bytes.length; at += STEP) {
       const cipher = createCipheriv(CIPHER, this.#key, counterAt(from + at));
-      cipher.update(Buffer.alloc((from + at) % BLOCK_LENGTH)); // the last append ended inside a block
+      cipher.update(Buffer.alloc((from + at) % BLOCK_LENGTH)); // the previous append ended inside a block
       const sealed = cipher.update(bytes.subarray(at, at + STEP));
       await this.#write(sealed, from + at, bytes.length - at);
       release(sealed);
@@ -86,7 +85,7 @@ export class OpenScratch implements ScratchFile {
   /** @param needed bytes that this append still has to write, for the error */
   async #write(bytes: Buffer, offset: number, needed: number): Promise<void> {
     for (let at = 0; at < bytes.length;) {
-      // A disk that fills up first writes a part, and reports ENOSPC only for the next write.
+      // A disk that is filling up first accepts a partial write, and reports ENOSPC only on the next write.
       const write = (): Promise<{ bytesWritten: number }> => this.#handle.write(bytes, at, bytes.length - at, offset + at);
       const { bytesWritten } = await fromDisk(this.#path, write).catch(async (error: unknown) => {
         throw await diskError(error, 'write', this.#path, needed - at);
@@ -100,7 +99,7 @@ async function openUnlinked(folder: string, path: string): Promise<FileHandle> {
   let handle: FileHandle | undefined;
   try {
     await makeOwnedFolder(folder);
-    // With O_EXCL and O_NOFOLLOW, other users of the folder cannot redirect us to another file.
+    // With O_EXCL and O_NOFOLLOW, other users of the directory cannot redirect us to another file.
     handle = await open(path, constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW, 0o600);
     await unlink(path);
     return handle;
@@ -111,8 +110,8 @@ async function openUnlinked(folder: string, path: string): Promise<FileHandle> {
 }
 
 /**
- * In CTR mode a block's counter is its number, so that any place can be decrypted alone. This is
- * safe because each key serves one file, and each place is written once.
+ * In CTR mode a block's counter is its number, so any offset can be decrypted independently. This is safe because each
+ * key is used for one file, and each offset is written once.
  */
 function counterAt(offset: number): Buffer {
   const counter = Buffer.alloc(BLOCK_LENGTH);

@@ -45,7 +45,7 @@ async function feed(sealer: Sealer, plain: Buffer, cuts: () => number): Promise<
     const scratch = Buffer.from(plain.subarray(at, at + length));
     const full = sealer.write(scratch);
     if (full !== undefined) await full;
-    scratch.fill(0xee); // the sealer must have copied it
+    scratch.fill(0xee); // the writer must have copied the bytes
     at += length;
   }
 }
@@ -66,7 +66,7 @@ function sampleOf(length: number, seed: number): Buffer {
 }
 
 describe('sealer', () => {
-  test('property: the spool decodes to the plain bytes and has the right figures, for pieces of any length', async () => {
+  test('property: the spool decodes to the plain bytes and has the reported sizes and hashes, for pieces of any length', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.nat(),
@@ -114,7 +114,7 @@ describe('sealer', () => {
     await sealer.abort();
   });
 
-  test('a writer that is faster than the disk has to wait', async () => {
+  test('a caller that is faster than the disk has to wait', async () => {
     const release: (() => void)[] = [];
     const spool = new Spool(
       {
@@ -158,7 +158,7 @@ describe('sealer', () => {
     await sealer.abort();
   });
 
-  test('a waiting writer gets the error of a failing disk', async () => {
+  test('a waiting caller receives the error from a failing disk', async () => {
     const failure = Object.assign(new Error('EIO'), { code: 'EIO' });
     const spool = new Spool(
       { writev: () => Promise.reject(failure), datasync: () => Promise.resolve(), close: () => Promise.resolve() },
@@ -174,7 +174,7 @@ describe('sealer', () => {
     await expect(sealer.spool.finished).rejects.toMatchObject({ code: 'disk-failed' });
   });
 
-  test('an abort stops the writing, gives readers the reason, and leaves no file', async () => {
+  test('an abort stops writing, passes the reason to readers, and leaves no file', async () => {
     const stop = new AbortController();
     const sealer = await seal({ signal: stop.signal });
     await sealer.write(Buffer.alloc(100));
@@ -190,7 +190,7 @@ describe('sealer', () => {
     await expect(seal({ signal: stop.signal })).rejects.toThrow('stopped by SIGTERM');
   });
 
-  test('readers get the reason that was given to abort', async () => {
+  test('readers receive the reason that was passed to abort', async () => {
     const sealer = await seal();
     const finished = sealer.spool.finished;
     finished.catch(() => undefined);

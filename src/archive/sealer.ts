@@ -13,23 +13,20 @@ import { createFrameCompressor, FRAME_BOUND, FRAME_LENGTH, type FrameCompressor 
 import { encodeSeekTable, type Frame } from './seek-table.ts';
 import { createSpool, type Spool } from './spool.ts';
 
-/** Blocks of plain bytes in memory: how far the network may run ahead of compression and disk. */
+/** The number of plain blocks in memory, which limits how far the network can run ahead of compression and the disk. */
 const BLOCKS = 8;
 
-/** Frames are written together from this length on: each write wakes a thread. */
+/** Frames are batched until they reach this length, because each write wakes a thread. */
 const WRITE_LENGTH = 2 ** 20;
 
 export interface SealerOptions {
   readonly spoolPath: string;
   /** An upper estimate, which sets the size of upload parts. It is not a limit. */
   readonly maxPlainBytes: number;
-  /** age recipients; none means no encryption. */
+  /** The age recipients. An empty list disables encryption. */
   readonly recipients: readonly string[];
   readonly signal: AbortSignal;
-  /**
-   * Gets the plain bytes in file order, one block at a time. Must not throw, and must not keep the
-   * block.
-   */
+  /** Receives the plain bytes in file order, one block at a time. Must not throw, and must not retain the block. */
   readonly onPlain?: ((block: Buffer) => void) | undefined;
 }
 
@@ -62,10 +59,10 @@ interface SpoolSealerOptions extends Pick<SealerOptions, 'signal' | 'onPlain'>, 
 }
 
 export class Sealer {
-  /** Stores may begin to upload it at once. */
+  /** Stores may start uploading the spool immediately. */
   readonly spool: Spool;
   readonly #compressor: FrameCompressor;
-  /** The first block of a small file needs no more. */
+  /** The length of the first block, which is shorter for a small file. */
   readonly #blockLength: number;
   readonly #key: AgeKey | undefined;
   readonly #payload: PayloadSealer | undefined;
@@ -90,9 +87,9 @@ export class Sealer {
 
   constructor(spool: Spool, options: SpoolSealerOptions) {
     this.spool = spool;
-    // The main thread needs a core to read the network and to hash. More lanes than there are other
-    // cores take turns with it, which costs a thirtieth of a backup's time. The pool has four threads
-    // by default, and one is for the disk. Three lanes compress more than 1 GB/s, which no member sends.
+    // The main thread needs a core to read from the network and to hash. With more lanes than remaining cores, the
+    // lanes compete with it, which costs a thirtieth of a backup's time. The thread pool has four threads by default,
+    // and one is needed for the disk. Three lanes compress more than 1 GB/s, which is faster than any member sends.
     const { maxPlainBytes = Infinity } = options;
     const lanes = Math.max(1, Math.min(3, availableParallelism() - 1, Math.ceil(maxPlainBytes / FRAME_LENGTH)));
     this.#blockLength = Math.min(FRAME_LENGTH, maxPlainBytes);
@@ -108,8 +105,8 @@ export class Sealer {
   }
 
   /**
-   * Takes all of `bytes`. A promise means that every block is in use: await it before the next
-   * call, and do not change `bytes` until then. Without a promise, `bytes` have been copied.
+   * Writes all of `bytes`. A returned promise means that every block is in use: await it before the next call, and do
+   * not modify `bytes` until then. If no promise is returned, the bytes have already been copied.
    */
   write(bytes: Buffer): void | Promise<void> {
     if (this.spool.failure !== undefined) throw this.spool.failure;
@@ -148,13 +145,13 @@ export class Sealer {
     };
   }
 
-  /** Only after `finish`. */
+  /** Call this only after `finish`. */
   sealed(): SealedSpool {
     if (this.#figures === undefined) throw new Error('the spool is not finished');
     return { path: this.spool.path, frames: this.#frames, key: this.#key };
   }
 
-  /** Closes and removes the spool. May be called at any time, also twice, and after `finish`. */
+  /** Closes and removes the spool. May be called at any time, including twice or after `finish`. */
   async abort(reason?: Error): Promise<void> {
     this.#fail(reason ?? new WardenError('interrupted', 'the backup was aborted'));
     await this.#tail;
@@ -162,7 +159,7 @@ export class Sealer {
     await this.spool.remove();
   }
 
-  /** Copies as many bytes as the free blocks can take. @returns how many */
+  /** Copies as many bytes as fit in the free blocks. @returns the number of bytes copied */
   #take(bytes: Buffer): number {
     let at = 0;
     while (at < bytes.length) {
@@ -220,7 +217,7 @@ export class Sealer {
     const plain = block.subarray(0, plainLength);
     const frame = this.#compressor.compress(plain);
     frame.catch(() => undefined); // awaited below
-    // Compression runs in other threads meanwhile.
+    // In the meantime, compression runs in other threads.
     this.#onPlain?.(plain);
     this.#tail = this.#tail.then(() =>
       this.#guard(async () => {
@@ -244,7 +241,7 @@ export class Sealer {
     else {
       const chunks = frames.flatMap((frame) => this.#payload!.seal(frame));
       await this.spool.append(chunks);
-      // OpenSSL returns each chunk in a new ArrayBuffer. V8 would let 60 MiB of them pile up.
+      // OpenSSL returns each chunk in a new ArrayBuffer. V8 would let 60 MiB of them accumulate.
       chunks.forEach(release);
     }
     for (const frame of frames) this.#compressor.done(frame);

@@ -13,11 +13,11 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-/** A disk that takes `room` bytes, and whose fsync fails when told. */
+/** A fake disk that accepts `room` bytes, and whose fsync fails if `sync` is set. */
 function disk(options: { room?: number; code?: string; sync?: string; step?: number }): { handle: SpoolHandle; calls: string[] } {
   let room = options.room ?? Infinity;
   const calls: string[] = [];
-  const failure = (code: string): Error => Object.assign(new Error(`${code}: told to fail`), { code });
+  const failure = (code: string): Error => Object.assign(new Error(`${code}: injected failure`), { code });
   const handle: SpoolHandle = {
     writev<T extends readonly NodeJS.ArrayBufferView[]>(buffers: T) {
       const length = buffers.reduce((sum, buffer) => sum + buffer.byteLength, 0);
@@ -70,7 +70,7 @@ describe('spool', () => {
     expect(seen.at(-1)).toBe(13);
   });
 
-  test.each([0o000, 0o077, 0o777])('fault 25: the file has mode 0600 with umask %o', async (mask) => {
+  test.each([0o000, 0o077, 0o777])('the file has mode 0600 with umask %o', async (mask) => {
     const before = process.umask(mask);
     try {
       const path = join(folder, 'masked.tmp');
@@ -82,7 +82,7 @@ describe('spool', () => {
     }
   });
 
-  test('fault 22: refuses an existing file, a symbolic link and a missing folder', async () => {
+  test('refuses an existing file, a symbolic link and a missing directory', async () => {
     const taken = join(folder, 'taken');
     writeFileSync(taken, 'mine');
     symlinkSync('/etc/hostname', join(folder, 'link'));
@@ -91,12 +91,12 @@ describe('spool', () => {
       message: expect.stringContaining('already exists') as string,
     });
     await expect(createSpool(join(folder, 'link'), 10)).rejects.toMatchObject({ code: 'disk-failed' });
-    await expect(createSpool(join(folder, 'none', 'x'), 10)).rejects.toThrow(/no such folder/);
-    await expect(createSpool(join(taken, 'x'), 10)).rejects.toThrow(/not a folder/);
+    await expect(createSpool(join(folder, 'none', 'x'), 10)).rejects.toThrow(/no such directory/);
+    await expect(createSpool(join(taken, 'x'), 10)).rejects.toThrow(/not a directory/);
     expect(readFileSync(taken, 'utf8')).toBe('mine');
   });
 
-  test.each([0, 7, 11])('fault 20: the error for a disk that is full at byte %i gives path, free and needed bytes', async (room) => {
+  test.each([0, 7, 11])('the error for a disk that fills up at byte %i reports the path and the free and needed bytes', async (room) => {
     const { handle } = disk({ room });
     const spool = new Spool(handle, join(folder, 'x.tmp'), 12);
     const waiting = spool.waitBeyond(11, never);
@@ -119,7 +119,7 @@ describe('spool', () => {
     });
   });
 
-  test('fault 21: EIO on write ends the spool', async () => {
+  test('EIO on write fails the spool', async () => {
     const spool = new Spool(disk({ room: 3, code: 'EIO' }).handle, join(folder, 'x'), 12);
     await expect(spool.append([Buffer.from('12345')])).rejects.toMatchObject({
       code: 'disk-failed',
@@ -127,7 +127,7 @@ describe('spool', () => {
     });
   });
 
-  test('fault 21: a failed fsync is not repeated', async () => {
+  test('a failed fsync is not retried', async () => {
     const { handle, calls } = disk({ sync: 'EIO' });
     const spool = new Spool(handle, join(folder, 'x'), 12);
     await spool.append([Buffer.from('12345')]);
@@ -137,7 +137,7 @@ describe('spool', () => {
     expect(calls).toEqual(['write 5', 'sync']);
   });
 
-  test('syncs every 32 MiB, and ends with an error when a sync fails', async () => {
+  test('syncs every 32 MiB, and throws when a sync fails', async () => {
     const block = Buffer.alloc(8 * 2 ** 20);
     const good = disk({});
     const spool = new Spool(good.handle, join(folder, 'x'), 12);
@@ -163,7 +163,7 @@ describe('spool', () => {
     expect(calls).toEqual(['write 3', 'write 3', 'write 1']);
   });
 
-  test('an abort ends a waiting reader', async () => {
+  test('an abort rejects a waiting reader', async () => {
     const spool = new Spool(disk({}).handle, join(folder, 'x'), 12);
     const stop = new AbortController();
     const waiting = spool.waitBeyond(0, stop.signal);
@@ -172,7 +172,7 @@ describe('spool', () => {
     await expect(spool.waitBeyond(0, stop.signal)).rejects.toThrow('enough');
   });
 
-  test('remove deletes the file and ends readers, and may be called again', async () => {
+  test('remove deletes the file, fails waiting readers, and is idempotent', async () => {
     const path = join(folder, 'gone');
     const spool = await createSpool(path, 10);
     const waiting = spool.waitBeyond(0, never);

@@ -1,6 +1,6 @@
 /**
- * The spool is the file that one backup writes while stores already read it. Its checksums cover
- * the bytes that were handed to the kernel, so they are right whatever the disk does.
+ * The spool is the file that a backup writes while stores are already reading it. Its checksums cover the bytes that
+ * were passed to the kernel, so they are correct even if the disk corrupts data.
  */
 import { constants } from 'node:fs';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
@@ -18,8 +18,8 @@ import { diskError } from './disk-errors.ts';
 export type SpoolHandle = Pick<FileHandle, 'writev' | 'datasync' | 'close'>;
 
 /**
- * After this many bytes, a background sync begins. On a disk shared with etcd, one large sync at
- * the end would delay etcd's own fsync until it loses its leader. Many small ones do not.
+ * A background sync starts after this many bytes. On a disk shared with etcd, one large sync at the end would delay
+ * etcd's own fsync long enough to lose the leader. Many small syncs do not.
  */
 const WRITEBACK_STEP = 32 * 2 ** 20;
 
@@ -27,7 +27,7 @@ const WRITEBACK_STEP = 32 * 2 ** 20;
 export async function createSpool(path: string, maxLength: number): Promise<Spool> {
   let handle: FileHandle | undefined;
   try {
-    // With O_EXCL and O_NOFOLLOW, other users of the folder cannot redirect us to another file.
+    // With O_EXCL and O_NOFOLLOW, other users of the directory cannot redirect us to another file.
     const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
     const create = async (): Promise<FileHandle> => {
       handle = await open(path, flags, 0o600);
@@ -107,8 +107,8 @@ export class Spool implements GrowingFile {
   }
 
   /**
-   * Ends the file with an error for readers and the writer. Only the first error counts.
-   * @returns that one
+   * Fails the spool for readers and the writer. Only the first error is kept.
+   * @returns the first error
    */
   fail(error: Error): Error {
     if (this.failure === undefined) {
@@ -128,7 +128,7 @@ export class Spool implements GrowingFile {
     if (this.failure !== undefined) throw this.failure;
   }
 
-  /** Closes the file after pending syncs. May be called again. */
+  /** Closes the file after pending syncs. Safe to call more than once. */
   close(): Promise<void> {
     this.#closing ??= this.#writeback
       .then(() => fromDisk(this.path, () => this.#handle.close()))
@@ -142,7 +142,7 @@ export class Spool implements GrowingFile {
     this.fail(new WardenError('interrupted', `the spool ${this.path} was removed`));
     await this.close().catch(() => undefined); // the file is removed anyway
     await fromDisk(this.path, () => unlink(this.path)).catch(async (error: NodeJS.ErrnoException) => {
-      // If the disk hangs, a sweep removes the file later. The backup may be whole on the other stores.
+      // If the disk hangs, a sweep removes the file later. The backup may be complete in the other stores.
       if (error.code !== 'ENOENT' && !(error instanceof WardenError)) throw await diskError(error, 'remove', this.path, 0);
     });
   }
@@ -152,7 +152,7 @@ export class Spool implements GrowingFile {
     while (rest.length > 0) {
       const { bytesWritten } = await fromDisk(this.path, () => this.#handle.writev(rest));
       this.available += bytesWritten;
-      // A disk that fills up first writes a part, and reports ENOSPC only for the next write.
+      // A disk that is filling up first accepts a partial write, and reports ENOSPC only on the next write.
       rest = after(rest, bytesWritten);
     }
   }

@@ -27,7 +27,7 @@ describe('tar archives', () => {
     expect(await Array.fromAsync(readTar(pieces(archive()), 1000))).toEqual(ENTRIES);
   });
 
-  test('GNU tar lists the same', () => {
+  test('GNU tar lists the same entries', () => {
     const list = execFileSync(
       'tar',
       ['--list', '--verbose', '--full-time', '--utc', '--numeric-owner', '--quoting-style=escape', '-f', '-'],
@@ -54,14 +54,14 @@ describe('tar archives', () => {
 
   test.each([
     ['truncated', archive().subarray(0, 1500), 'truncated'],
-    ['without its end', archive().subarray(0, -1024), 'truncated'],
+    ['missing its end marker', archive().subarray(0, -1024), 'truncated'],
     ['changed', Buffer.concat([Buffer.from('X'), archive().subarray(1)]), 'checksum'],
-    ['another format', Buffer.alloc(2048, 'a'), 'no number'],
+    ['in a different format', Buffer.alloc(2048, 'a'), 'no number'],
   ])('an archive that is %s is refused', async (_, bytes, why) => {
     await expect(Array.fromAsync(readTar(pieces(bytes), 1000))).rejects.toThrow(why);
   });
 
-  test('a larger file than expected is refused before it is in memory', async () => {
+  test('an oversized file is refused before it is read into memory', async () => {
     await expect(Array.fromAsync(readTar(pieces(archive()), 100))).rejects.toThrow('512 bytes');
   });
 });

@@ -1,26 +1,26 @@
 /**
- * Writes and reads tar archives in the pax format of POSIX.1-2001, which GNU tar and bsdtar
- * unpack. Owners are numbers, because the names of a rebuilt machine may stand for other numbers.
+ * Writes and reads tar archives in the POSIX.1-2001 pax format, which GNU tar and bsdtar can unpack. Owners are stored
+ * as numeric IDs, because names may map to different IDs on a rebuilt host.
  */
 import { WardenError } from '../errors.ts';
 import { ByteQueue } from './byte-queue.ts';
 
 export interface TarEntry {
-  /** Without a slash at either end. */
+  /** The name has no leading or trailing slash. */
   readonly name: string;
   readonly type: 'file' | 'folder' | 'link';
-  /** Permissions, with the bits for setuid, setgid and sticky. */
+  /** The permission bits, including setuid, setgid and sticky. */
   readonly mode: number;
   readonly uid: number;
   readonly gid: number;
   readonly modifiedNs: bigint;
-  /** Where a link leads. */
+  /** The target of a symbolic link. */
   readonly target?: string;
 }
 
 const BLOCK = 512;
 const TYPES = { file: '0', link: '2', folder: '5' } as const satisfies Record<TarEntry['type'], string>;
-/** Seven octal digits. */
+/** The header field for a user or group ID has seven octal digits. */
 const MAX_ID = 0o7777777;
 const NAME_LENGTH = 100;
 /** The longest set of extended records that a reader accepts. Linux limits paths to 4 KiB. */
@@ -54,7 +54,7 @@ export function tarPadding(size: number): Buffer {
 }
 
 /**
- * @param maxSize of one file, which is in memory as a whole
+ * @param maxSize the size limit for one file, because each file is read into memory
  * @throws WardenError `verification-failed` for anything that {@link tarHeader} does not write
  */
 export async function* readTar(source: AsyncIterable<Buffer>, maxSize: number): AsyncGenerator<TarEntry & { readonly content: Buffer }> {
@@ -105,7 +105,7 @@ function headerBlock({ name, mode, uid, gid, size, modified, type, target = '' }
   const block = Buffer.alloc(BLOCK);
   const number = (value: number, at: number, length: number): void =>
     void block.write(`${value.toString(8).padStart(length - 1, '0')}\0`, at, 'latin1');
-  // Readers without extended records get as much of a long name as fits.
+  // Readers that do not support extended records get a truncated name.
   Buffer.from(name).copy(block, 0, 0, NAME_LENGTH);
   number(mode & 0o7777, 100, 8);
   number(Math.min(uid, MAX_ID), 108, 8);
@@ -171,5 +171,5 @@ function nanoseconds(time: string | undefined): bigint | undefined {
 }
 
 function damaged(why: string): WardenError {
-  return new WardenError('verification-failed', `the stored files are not an archive of etcd-warden: ${why}`);
+  return new WardenError('verification-failed', `the stored files are not a valid etcd-warden archive: ${why}`);
 }

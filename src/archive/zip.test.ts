@@ -26,18 +26,18 @@ const one = (options: ZipOptions = {}, more: readonly ZipContent[] = []): Buffer
 
 describe('a zip archive with one file', () => {
   test.each<[string, Buffer]>([
-    ['deflated, sizes behind the data', one()],
+    ['deflated, with sizes after the data', one()],
     ['stored', one({ method: 0 })],
     ['with zip64 sizes', one({ zip64: true })],
     ['with a comment at its end', one({ comment: 'made by k3s' })],
     [
-      'as RKE writes it, beside the state of the cluster',
+      'as RKE writes it, next to the cluster state',
       zipFile([
         { name: '/backup/2021-01-08T21:16:56Z_etcd', plain },
         { name: '/backup/2021-01-08T21:16:56Z_etcd.rkestate', plain: Buffer.from('{"desiredState":{}}') },
       ]),
     ],
-    ['beside its folder', one({}, [{ name: 'snapshots/', plain: Buffer.alloc(0) }])],
+    ['next to its directory entry', one({}, [{ name: 'snapshots/', plain: Buffer.alloc(0) }])],
   ])('%s is read', async (_how, bytes) => {
     expect(isZip(bytes.subarray(0, 4))).toBe(true);
     expect((await read(bytes)).equals(plain)).toBe(true);
@@ -47,8 +47,8 @@ describe('a zip archive with one file', () => {
     ['two files', one({}, [{ name: 'b', plain }]), 'usage', /exactly one snapshot/],
     ['no file', zipFile([{ name: 'a/', plain: Buffer.alloc(0) }]), 'usage', /exactly one snapshot/],
     ['an encrypted file', one({ flags: 9 }), 'usage', /is encrypted/],
-    ['another compression', one({ method: 93 }), 'usage', /compression method 93/],
-    ['an end that was cut off', one().subarray(0, -30), 'verification-failed', /end record is missing/],
+    ['an unsupported compression method', one({ method: 93 }), 'usage', /compression method 93/],
+    ['a truncated archive', one().subarray(0, -30), 'verification-failed', /end record is missing/],
     ['a wrong CRC32', one({ lie: { crc32: 1 } }), 'verification-failed', /etcd-snapshot-a-1763805600 does not match its CRC32/],
     ['more than it declares', one({ lie: { plainBytes: 1000 } }), 'verification-failed', /more than the declared 1000 bytes/],
     [
@@ -57,7 +57,12 @@ describe('a zip archive with one file', () => {
       'verification-failed',
       /has 1000000 bytes instead of the declared 2000000/,
     ],
-    ['a claim of a terabyte', one({ zip64: true, lie: { plainBytes: 2 ** 40 } }), 'verification-failed', /declares 1099511627776 bytes/],
+    [
+      'a declared size of a terabyte',
+      one({ zip64: true, lie: { plainBytes: 2 ** 40 } }),
+      'verification-failed',
+      /declares 1099511627776 bytes/,
+    ],
     ['an empty file', zipFile([{ name: 'a', plain: Buffer.alloc(0) }], { method: 0 }), 'verification-failed', /is empty/],
   ])('%s is refused', async (_what, bytes, code, sentence) => {
     await expect(read(bytes)).rejects.toMatchObject({ code, message: expect.stringMatching(sentence) });

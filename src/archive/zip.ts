@@ -1,5 +1,5 @@
 /**
- * Reads the snapshot in a zip archive, as RKE writes it, and RKE2 and k3s with
+ * Reads the snapshot in a zip archive, as written by RKE, and by RKE2 and k3s with
  * `--etcd-snapshot-compress` (Go's archive/zip: deflate, sizes after the data, zip64 above 4 GiB).
  *
  * Format: PKWARE APPNOTE 6.3, sections 4.3.7 (local header), 4.3.12 (central directory), 4.3.14 and
@@ -45,7 +45,7 @@ export function isZip(start: Buffer): boolean {
 /**
  * Finds the only snapshot in the archive.
  * @throws WardenError `verification-failed` when the archive is damaged, `usage` when it does not
- * hold exactly one snapshot
+ * contain exactly one snapshot
  */
 export async function readZip(path: string): Promise<ZipEntry> {
   const file = await openFile(path);
@@ -91,15 +91,15 @@ export async function* unzip(path: string, entry: ZipEntry, signal: AbortSignal)
 
 async function onlyEntry(file: OpenFile, path: string): Promise<ZipEntry> {
   const { offset, length, entries } = await directoryOf(file, path);
-  if (length > MAX_DIRECTORY || offset + length > file.size) throw damaged(path, 'its directory is outside the file');
+  if (length > MAX_DIRECTORY || offset + length > file.size) throw damaged(path, 'its central directory is outside the file');
   const directory = await file.read(offset, length);
   const found: { readonly name: string; readonly central: Buffer }[] = [];
   let at = 0;
   for (let index = 0; index < entries; index += 1) {
-    if (at + 46 > directory.length || directory.readUInt32LE(at) !== CENTRAL_MAGIC) throw damaged(path, 'its directory is damaged');
+    if (at + 46 > directory.length || directory.readUInt32LE(at) !== CENTRAL_MAGIC) throw damaged(path, 'its central directory is damaged');
     const nameLength = directory.readUInt16LE(at + 28);
     const end = at + 46 + nameLength + directory.readUInt16LE(at + 30) + directory.readUInt16LE(at + 32);
-    if (end > directory.length) throw damaged(path, 'its directory is damaged');
+    if (end > directory.length) throw damaged(path, 'its central directory is damaged');
     const name = directory.toString('utf8', at + 46, at + 46 + nameLength);
     if (!name.endsWith('/') && !name.endsWith(RKE_STATE)) found.push({ name, central: directory.subarray(at, end) });
     at = end;
@@ -107,8 +107,8 @@ async function onlyEntry(file: OpenFile, path: string): Promise<ZipEntry> {
   const [only, ...others] = found;
   if (only === undefined || others.length > 0) {
     const names = found.slice(0, 3).map(({ name }) => `, ${name}`);
-    throw new WardenError('usage', `${path} must hold exactly one snapshot, but holds ${found.length} files${names.join('')}`, {
-      hint: 'unzip the archive and name the snapshot file',
+    throw new WardenError('usage', `${path} must contain exactly one snapshot, but contains ${found.length} files${names.join('')}`, {
+      hint: 'unzip the archive and pass the snapshot file',
     });
   }
   return entryAt(file, path, only.central, only.name);
@@ -147,13 +147,13 @@ async function entryAt(file: OpenFile, path: string, central: Buffer, name: stri
   if (plainBytes > MAX_PLAIN) throw damaged(path, `${name} declares ${plainBytes} bytes, which is too large for a snapshot`);
   if (localOffset + 30 > file.size) throw damaged(path, `${name} is outside the file`);
   const local = await file.read(localOffset, 30);
-  if (!isZip(local)) throw damaged(path, `${name} is not at the place that the directory gives`);
+  if (!isZip(local)) throw damaged(path, `${name} is not at the offset listed in the central directory`);
   const dataOffset = localOffset + 30 + local.readUInt16LE(26) + local.readUInt16LE(28);
   if (dataOffset + storedBytes > file.size) throw damaged(path, `${name} ends outside the file`);
   return { name, method, crc32: central.readUInt32LE(16), storedBytes, plainBytes, dataOffset };
 }
 
-/** Sizes that do not fit into 32 bits are in the zip64 extra field (id 1), in this order. */
+/** Sizes that do not fit into 32 bits are in the zip64 extra field (ID 1), in this order. */
 function sizesOf(central: Buffer, path: string): { plainBytes: number; storedBytes: number; localOffset: number } {
   const small = [central.readUInt32LE(24), central.readUInt32LE(20), central.readUInt32LE(42)];
   const large: bigint[] = [];
@@ -167,7 +167,7 @@ function sizesOf(central: Buffer, path: string): { plainBytes: number; storedByt
   const [plainBytes, storedBytes, localOffset] = small.map((value) => {
     if (value !== SENTINEL) return value;
     const wide = Number(large.shift() ?? -1n);
-    if (!Number.isSafeInteger(wide) || wide < 0) throw damaged(path, 'a size in its directory is missing');
+    if (!Number.isSafeInteger(wide) || wide < 0) throw damaged(path, 'a size is missing from its central directory');
     return wide;
   }) as [number, number, number];
   return { plainBytes, storedBytes, localOffset };

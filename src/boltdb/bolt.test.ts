@@ -22,7 +22,7 @@ const three: Record<string, Entries> = { alarm: [], key: numbered(300), meta: nu
 describe('bolt', () => {
   test.each([
     ['inline and paged buckets', {}],
-    ['big-endian machines', { bigEndian: true }],
+    ['big-endian hosts', { bigEndian: true }],
     ['no inline bucket', { inlineBytes: 0 }],
     ['pages of 4 KiB', { pageSize: 4096, fanout: 20 }],
     ['pages of 64 KiB', { pageSize: 65_536, fanout: 200 }],
@@ -81,7 +81,7 @@ describe('batches', () => {
     selector: (key) => Buffer.from(key).toString('hex'),
   });
 
-  test('property: yields the entries from any key on, one leaf at a time', async () => {
+  test('property: yields the entries starting at any key, one leaf at a time', async () => {
     await fc.assert(
       fc.asyncProperty(names, fc.uint8Array({ maxLength: 5 }), fc.integer({ min: 2, max: 9 }), async (keys, from, fanout) => {
         const { bytes } = boltFile({ data: keys.map((key) => [Buffer.from(key), Buffer.from('v')] as const) }, { fanout, inlineBytes: 0 });
@@ -175,12 +175,12 @@ describe('meta pages', () => {
     expect(await txids()).toEqual([2n, undefined]);
   });
 
-  test('the valid meta page with the higher transaction is current, and one is enough', async () => {
+  test('the valid meta page with the higher transaction ID is current, and one valid page is enough', async () => {
     const file = boltFile(three);
     file.bytes.writeBigUInt64LE(9n, file.pageSize + 64); // txid of page 1
     file.seal(1);
     expect((await openBolt(inMemory(file.bytes))).meta.txid).toBe(9n);
-    file.bytes[file.pageSize + 70]! ^= 1; // its checksum no longer fits
+    file.bytes[file.pageSize + 70]! ^= 1; // its checksum no longer matches
     expect((await openBolt(inMemory(file.bytes))).meta.txid).toBe(2n);
     file.seal(1);
     file.bytes.fill(0, 0, 100);
@@ -199,7 +199,7 @@ describe('meta pages', () => {
     await expect(openBolt(inMemory(bytes))).rejects.toMatchObject({ code: 'not-bolt' });
   });
 
-  test('a meta page with another version, an impossible page size or any flipped bit is invalid', () => {
+  test('a meta page with a different version, an impossible page size or any flipped bit is invalid', () => {
     const file = boltFile(three);
     const meta = file.bytes.subarray(16, 80);
     expect(parseMeta(meta)).toMatchObject({ pageSize: 1024, txid: 2n });
@@ -226,7 +226,7 @@ describe('meta pages', () => {
   });
 });
 
-describe('damaged pages are named', () => {
+describe('errors identify the damaged page', () => {
   /** Damages a file and reads all of it. */
   async function damage(change: (file: BoltFile) => void, options = {}): Promise<unknown> {
     const file = boltFile(three, options);
@@ -245,7 +245,7 @@ describe('damaged pages are named', () => {
   const firstOf = (file: BoltFile, kind: 'branch' | 'leaf'): number => [...file.kinds].find(([, each]) => each === kind)![0];
 
   test.each<[string, (file: BoltFile) => void, RegExp]>([
-    ['another id', (f) => f.bytes.writeBigUInt64LE(99n, at(f, f.bucketRoots.get('key')!, 0)), /page \d+ .*says that it is page 99/],
+    ['a wrong page ID', (f) => f.bytes.writeBigUInt64LE(99n, at(f, f.bucketRoots.get('key')!, 0)), /page \d+ .*says that it is page 99/],
     ['flags of a free page', (f) => f.bytes.writeUInt16LE(0x10, at(f, f.bucketRoots.get('key')!, 8)), /flags are 0x10/],
     ['two flags', (f) => f.bytes.writeUInt16LE(3, at(f, firstOf(f, 'leaf'), 8)), /flags are 0x3/],
     ['more elements than fit', (f) => f.bytes.writeUInt16LE(65_000, at(f, firstOf(f, 'leaf'), 10)), /65000 elements do not fit/],
@@ -255,9 +255,9 @@ describe('damaged pages are named', () => {
     [
       'a child that is its parent',
       (f) => f.bytes.writeBigUInt64LE(BigInt(f.bucketRoots.get('key')!), at(f, f.bucketRoots.get('key')!, 24)),
-      /below itself/,
+      /its own ancestor/,
     ],
-    ['a leaf element outside', (f) => f.bytes.writeUInt32LE(0xfffff, at(f, firstOf(f, 'leaf'), 20)), /element 0 .* is not inside/],
+    ['a leaf element outside its page', (f) => f.bytes.writeUInt32LE(0xfffff, at(f, firstOf(f, 'leaf'), 20)), /element 0 .* is not inside/],
     ['a value that is too long', (f) => f.bytes.writeUInt32LE(0x7fffffff, at(f, firstOf(f, 'leaf'), 28)), /element 0 .* is not inside/],
     ['an empty key', (f) => f.bytes.writeUInt32LE(0, at(f, firstOf(f, 'leaf'), 24)), /no key/],
     ['keys out of order', (f) => f.bytes.write('zzz', at(f, firstOf(f, 'leaf'), 16 + 8 * 16)), /not greater than the one before/],
@@ -322,13 +322,13 @@ describe('damaged pages are named', () => {
     bytes.writeBigUInt64LE(BigInt(first + 70), 56);
     seal(0);
     const db = await openBolt(inMemory(Buffer.concat([bytes, ...chain])));
-    await expect(db.bucketNames()).rejects.toThrow(/below 64 others/);
-    await expect(db.bucket('key')).rejects.toThrow(/below 64 others/);
+    await expect(db.bucketNames()).rejects.toThrow(/more than 64 levels deep/);
+    await expect(db.bucket('key')).rejects.toThrow(/more than 64 levels deep/);
   });
 
   test('a run that declares half a gigabyte only costs what its elements need', async () => {
     const file = boltFile(three);
-    const sparse = 2 ** 21; // pages of 1 KiB: 2 GiB that nobody has to hold
+    const sparse = 2 ** 21; // pages of 1 KiB: 2 GiB that are never allocated
     for (const page of [0, 1] as const) {
       file.bytes.writeBigUInt64LE(BigInt(sparse), page * file.pageSize + 56);
       file.seal(page);
@@ -361,12 +361,12 @@ describe('damaged pages are named', () => {
     await expect((await db.bucket('key'))!.last()).rejects.toThrow(/5000 elements do not fit into 2048 bytes/);
   });
 
-  test('property: fault 9: reading changed files ends with entries or the documented error', async () => {
+  test('property: reading a corrupted file returns entries or throws the documented error', async () => {
     const random = seeded(21);
     for (let round = 0; round < 50; round += 1) {
       const error = await damage((file) => {
         for (let i = 0; i <= round % 4; i += 1) {
-          // Headers and elements rather than values: that is where the format can lie.
+          // Target headers and elements rather than values, because they define the structure.
           const page = 2 + random.below(file.bytes.length / file.pageSize - 2);
           file.bytes[at(file, page, random.below(i === 0 ? 32 : file.pageSize))] = random.below(256);
         }

@@ -1,7 +1,6 @@
 /**
- * Reads a bbolt database through random access. Memory holds one page per level of the tree. All
- * functions throw WardenError `bolt-damaged` for a damaged page. Only `check` finds pages that are
- * used twice or not at all.
+ * Reads a bbolt database through random access, keeping one page per tree level in memory. All functions throw
+ * WardenError `bolt-damaged` for a damaged page. Only `check` detects pages that are used twice or not at all.
  */
 import { BUCKET_HEADER_LENGTH, type BucketName, bucketTree, displayName, rootTree } from './bucket-header.ts';
 import { damaged } from './errors.ts';
@@ -14,25 +13,25 @@ export interface Bolt extends BucketParent {
   readonly file: RandomAccess;
   readonly meta: Meta;
   readonly metas: Metas;
-  /** Bytes of the database, without what follows it, such as the 32-byte trailer of a snapshot. */
+  /** The length of the database in bytes, excluding trailing data such as a snapshot's 32-byte trailer. */
   readonly length: number;
 }
 
 export interface BucketParent {
   bucket(name: BucketName, signal?: AbortSignal): Promise<Bucket | undefined>;
   bucketNames(signal?: AbortSignal): Promise<string[]>;
-  /** The same as bytes, for names that are not UTF-8. */
+  /** Returns the bucket names as bytes, for names that are not UTF-8. */
   bucketKeys(signal?: AbortSignal): Promise<Buffer[]>;
 }
 
 export interface Bucket extends BucketParent {
   /**
-   * Yields the entries of one leaf after the other, in the order of keys: the fast way through many
-   * entries. The views are valid until the next batch.
+   * Yields entries in key order, one leaf per batch. This is the fast way to read many entries. The views are valid
+   * until the next batch.
    * @param options.from the first key to read; it need not exist
    */
   batches(options?: { readonly from?: Buffer | undefined; readonly signal?: AbortSignal | undefined }): AsyncGenerator<readonly Entry[]>;
-  /** Yields entries in the order of keys. The views are valid until the next entry. */
+  /** Yields entries in key order. The views are valid until the next entry. */
   entries(signal?: AbortSignal): AsyncGenerator<Entry>;
   last(signal?: AbortSignal): Promise<Entry | undefined>;
   get(key: Buffer, signal?: AbortSignal): Promise<Buffer | undefined>;
@@ -50,9 +49,7 @@ export async function openBolt(file: RandomAccess, signal?: AbortSignal): Promis
 
 export type BucketPlace =
   | { readonly kind: 'pages'; readonly root: number }
-  /**
-   * A small bucket is stored inside the tree of buckets: offset and length of its leaf in the file.
-   */
+  /** A small bucket is stored inline in the root bucket's tree. These are the offset and length of its leaf in the file. */
   | { readonly kind: 'inline'; readonly offset: number; readonly length: number };
 
 /** Locates a bucket's tree for passes in file order, which do not walk the tree. */
@@ -78,7 +75,7 @@ function parentOf(tree: Tree): BucketParent {
       const found = await find(tree, key, signal);
       if (found === undefined) return undefined;
       if (!found.entry.isBucket) throw damaged(found.page, `${displayName(key)} is not a bucket`);
-      // A copy, because the value of an inline bucket holds its whole tree.
+      // Copy the value, because for an inline bucket it contains the entire tree.
       return openBucket(bucketTree(tree, found.page, displayName(key), Buffer.from(found.entry.value)));
     },
     bucketKeys: (signal) => bucketKeys(tree, signal),

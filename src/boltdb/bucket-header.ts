@@ -1,6 +1,6 @@
 /**
  * A bucket's entry in its parent's leaf: root page u64, sequence u64. A small bucket is stored
- * there as a whole: its root is 0, and its only leaf follows the header (bucket.go, `inlineable`).
+ * there inline: its root is 0, and its only leaf follows the header (bucket.go, `inlineable`).
  */
 import { damaged } from './errors.ts';
 import { HEADER_LENGTH, type Page, parsePage } from './page.ts';
@@ -27,8 +27,8 @@ export function rootTree(file: RandomAccess, meta: Meta): Tree {
 
 /**
  * @param leaf the page that holds the bucket's entry
- * @param name as {@link displayName} returns it
- * @param value of the entry; the tree of an inline bucket is a view of it
+ * @param name the name as {@link displayName} returns it
+ * @param value the entry's value; the tree of an inline bucket is a view of it
  * @throws WardenError `bolt-damaged`
  */
 export function bucketTree(parent: Tree, leaf: Page, name: string, value: Buffer): Tree {
@@ -37,14 +37,14 @@ export function bucketTree(parent: Tree, leaf: Page, name: string, value: Buffer
   const { id } = leaf;
   const root = value.length < BUCKET_HEADER_LENGTH ? 0 : meta.order.id(value, 0);
   if (value.length < BUCKET_HEADER_LENGTH || (root !== 0 && value.length > BUCKET_HEADER_LENGTH))
-    throw damaged({ id, path }, `it holds a bucket header of ${value.length} bytes instead of ${BUCKET_HEADER_LENGTH}`);
+    throw damaged({ id, path }, `it contains a bucket header of ${value.length} bytes instead of ${BUCKET_HEADER_LENGTH}`);
   if (root !== 0) return { file, meta, path, root };
   const image = value.subarray(BUCKET_HEADER_LENGTH);
   const place = { id, inline: true, path };
   if (image.length < HEADER_LENGTH) throw damaged(place, `it has ${image.length} bytes`);
   const page = parsePage(image, place, meta.order);
-  if (page.kind !== 'leaf') throw damaged(place, 'it is a branch, but only a leaf can be stored inside another page');
+  if (page.kind !== 'leaf') throw damaged(place, 'it is a branch, but only a leaf can be stored inline');
   if (meta.order.id(image, 0) !== 0 || meta.order.u32(image, 12) !== 0)
-    throw damaged(place, 'its header is that of a page of its own, or of a run');
+    throw damaged(place, 'its header has a page ID or an overflow count, which an inline page cannot have');
   return { file, meta, path, root: page };
 }

@@ -1,7 +1,6 @@
 /**
- * The byte order of a database's integers. bbolt maps its structures from memory, so they have the
- * order of the machine that wrote them: big-endian on s390x, little-endian elsewhere. The magic
- * number of the meta page tells which.
+ * The byte order of a database's integers. bbolt memory-maps its structures, so they use the byte order of the host
+ * that wrote them: big-endian on s390x, little-endian elsewhere. The magic number in the meta page indicates which.
  */
 export interface ByteOrder {
   readonly name: 'little-endian' | 'big-endian';
@@ -9,15 +8,15 @@ export interface ByteOrder {
   u32(bytes: Buffer, at: number): number;
   u64(bytes: Buffer, at: number): bigint;
   /**
-   * Reads a u64 as a number, for page ids. Those of a real database are exact; larger ones are only
-   * known to be too large.
+   * Reads a u64 page ID as a number. The IDs of a real database are exact; larger values lose precision, but are still
+   * recognized as too large.
    */
   id(bytes: Buffer, at: number): number;
-  /** These do not check their arguments: a tree has millions of numbers. */
+  /** The write methods do not validate their arguments, because a tree has millions of numbers. */
   writeU16(bytes: Buffer, value: number, at: number): void;
   writeU32(bytes: Buffer, value: number, at: number): void;
   writeU64(bytes: Buffer, value: bigint, at: number): void;
-  /** Writes a u64 from a number below 2^53, for page ids. */
+  /** Writes a u64 from a number below 2^53, for page IDs. */
   writeId(bytes: Buffer, value: number, at: number): void;
 }
 

@@ -21,7 +21,7 @@ describe('a damaged database', () => {
     await check(await openBolt(inMemory(bytes)));
   });
 
-  test.each(PLANTED.map((each) => [each.what, each] as const))('fault 9: %s', async (_, { plant, reason, page, bucket }) => {
+  test.each(PLANTED.map((each) => [each.what, each] as const))('detects and locates %s', async (_, { plant, reason, page, bucket }) => {
     const file = fileToDamage();
     plant(file);
     const [first] = await problems(inMemory(file.bytes));
@@ -37,7 +37,7 @@ describe('a damaged database', () => {
     if (bucket.length > 0) expect(error!.message).toContain(`bucket ${bucket.join('/')}`);
   });
 
-  test('finds faults in several places, and does not report pages below a damaged one as lost', async () => {
+  test('reports several problems, and does not report the pages below a damaged page as leaked', async () => {
     const file = fileToDamage();
     for (const what of ['a page with another id', 'keys out of order in a bucket inside of another', 'a page listed as free twice'])
       PLANTED.find((each) => each.what === what)!.plant(file);
@@ -51,12 +51,12 @@ describe('a damaged database', () => {
   test('a run that overlaps another tree', async () => {
     const file = boltFile({ a: [['x', 'y'.repeat(2500)]], b: [['k', 'v'.repeat(600)]] });
     const [a, b] = [file.bucketRoots.get('a')!, file.bucketRoots.get('b')!];
-    // As long as three pages, so that only the claim on the other's page tells.
+    // The content matches the length of the run, so only the double claim on the other tree's page reveals the overlap.
     file.bytes.writeUInt32LE(3, a * file.pageSize + 12);
     file.bytes.writeUInt32LE(3700, a * file.pageSize + 16 + 12);
     expect(b).toBe(a + 3);
     expect(await problems(inMemory(file.bytes))).toEqual([{ page: b, bucket: ['b'], reason: 'it is used twice' }]);
-    // The other way round: the run is reached after the page in it.
+    // In the reverse case, the run is reached after the page that it overlaps.
     const later = boltFile({ a: [['k', 'v'.repeat(600)]], b: [['x', 'y'.repeat(2500)]] });
     const [first, run] = [later.bucketRoots.get('a')!, later.bucketRoots.get('b')!];
     later.bytes.copyWithin(first * 1024, run * 1024, run * 1024 + 1024); // the run's first page, one earlier
@@ -69,8 +69,8 @@ describe('a damaged database', () => {
   });
 
   test.each<[string, number, RegExp]>([
-    ['another id', 0, /a page of its own/],
-    ['an overflow', 12, /a page of its own/],
+    ['a page ID', 0, /an inline page cannot have/],
+    ['an overflow', 12, /an inline page cannot have/],
     ['the flags of a branch', 8, /it is a branch/],
   ])('an inline page with %s', async (_, offset, reason) => {
     const file = boltFile({ a: [['key', 'value']] });
@@ -80,7 +80,7 @@ describe('a damaged database', () => {
     ]);
   });
 
-  test('elements that bbolt never writes: too many, too long keys, branches without keys or with gaps', async () => {
+  test('detects elements that bbolt never writes: too many elements, oversized keys, branches without keys or with gaps', async () => {
     const tooLong = boltFile({ a: [['k'.repeat(32_769), 'v']] });
     expect(await problems(inMemory(tooLong.bytes))).toEqual([
       expect.objectContaining({ reason: expect.stringMatching(/has 32769 bytes/) as string }),
@@ -109,11 +109,11 @@ describe('a damaged database', () => {
     expect((await problems(inMemory(gap.bytes)))[0]!.reason).toMatch(/not greater|lies at/);
   });
 
-  test('pages below 64 others, and buckets inside of 64 others', async () => {
+  test('detects nesting deeper than 64 levels', async () => {
     let content: BucketContents = { last: [['k', 'v']] };
     for (let i = 0; i < 66; i += 1) content = { b: { entries: [], buckets: content } };
     expect(await problems(inMemory(boltFile(content).bytes))).toEqual([
-      expect.objectContaining({ reason: expect.stringMatching(/below 64 others/) as string }),
+      expect.objectContaining({ reason: expect.stringMatching(/more than 64 levels deep/) as string }),
     ]);
   });
 
@@ -139,8 +139,8 @@ describe('a damaged database', () => {
   });
 });
 
-describe('a sound database', () => {
-  test('a visitor gets the leaves in the order of keys, and the claimed pages', async () => {
+describe('an intact database', () => {
+  test('a visitor receives the leaves in key order, and the claimed pages', async () => {
     const { bytes, free, pageSize } = fileToDamage();
     const keys: string[] = [];
     let claimed: Claims;
@@ -159,7 +159,7 @@ describe('a sound database', () => {
 
   const names = fc.string({ unit: 'binary', minLength: 1, maxLength: 6 });
   const entries = fc.uniqueArray(fc.tuple(names, fc.integer({ min: 0, max: 3000 })), { maxLength: 40, selector: ([key]) => key });
-  /** Buckets inside of buckets inside of buckets. */
+  /** Generates three levels of nested buckets. */
   const content = [0, 1].reduce<fc.Arbitrary<Plain>>(
     (inner) => fc.record({ entries, buckets: fc.dictionary(names, inner, { maxKeys: 3, noNullPrototype: true }) }),
     fc.record({ entries, buckets: fc.constant({}) }),
@@ -192,7 +192,7 @@ describe('a sound database', () => {
     }
   }
 
-  test('property: databases of any page size, byte order, shape and free list are read correctly and have no faults', async () => {
+  test('property: databases of any page size, byte order, shape and freelist are read correctly and pass the check', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.dictionary(names, content, { maxKeys: 4, noNullPrototype: true }),

@@ -1,6 +1,6 @@
 /**
- * Checks the structure of a database: everything that `bbolt check` looks at (tx_check.go), and
- * more (strict.ts). Values and free pages have no checksum, so changed bytes there cannot be found.
+ * Checks the structure of a database: everything that `bbolt check` covers (tx_check.go), and more (strict.ts). Values
+ * and free pages have no checksum, so corruption there cannot be detected.
  */
 import { type Bolt, openBolt } from './bolt.ts';
 import { rootTree } from './bucket-header.ts';
@@ -13,18 +13,18 @@ const META = 0x04;
 
 export interface CheckOptions {
   readonly signal?: AbortSignal | undefined;
-  /** Gets the claimed pages, where it must claim the pages of leaves that it skips. */
+  /** Creates a visitor, which must claim the pages of any leaves that it skips. */
   readonly visitor?: ((claims: Claims) => TreeVisitor) | undefined;
 }
 
 /**
- * @throws WardenError `bolt-damaged` for the first fault, with page, bucket and reason; `not-bolt`
+ * @throws WardenError `bolt-damaged` for the first problem, with page, bucket and reason; `not-bolt`
  */
 export async function check(database: RandomAccess | Bolt, options: CheckOptions = {}): Promise<void> {
   for await (const damage of findDamage(database, options)) throw damage;
 }
 
-/** Yields all faults, but does not look below a damaged page. @throws WardenError `not-bolt` */
+/** Yields all problems, but does not descend into a damaged page. @throws WardenError `not-bolt` */
 export async function* findDamage(database: RandomAccess | Bolt, options: CheckOptions = {}): AsyncGenerator<Damage> {
   const { signal, visitor } = options;
   let bolt: Bolt;
@@ -47,7 +47,7 @@ export async function* findDamage(database: RandomAccess | Bolt, options: CheckO
     complete = false;
     yield damage;
   }
-  if (!listed) return; // without a stored list, every unused page is free
+  if (!listed) return; // without a stored freelist, every unused page is free
   for (let id = 2; id < pages; id += 1) {
     if (claims.has(id) && free.has(id)) yield damaged({ id }, 'it is in use, but listed as free');
     // The walk skips pages below a damaged one, so they may be in use.
@@ -64,14 +64,14 @@ async function* metaDamage({ file, metas }: Bolt, signal?: AbortSignal): AsyncGe
       continue;
     }
     const header = await file.read(id * pageSize, 16, signal);
-    if (order.id(header, 0) !== id) yield damaged({ id }, `it says that it is page ${order.u64(header, 0)}`);
+    if (order.id(header, 0) !== id) yield damaged({ id }, `its header says that it is page ${order.u64(header, 0)}`);
     const flags = order.u16(header, 8);
-    if (flags !== META) yield damaged({ id }, `its flags are 0x${flags.toString(16)}, a meta page has 0x4`);
+    if (flags !== META) yield damaged({ id }, `its flags are 0x${flags.toString(16)}, but a meta page has 0x4`);
     if (meta.flags !== 0) yield damaged({ id }, `the flags of the database are 0x${meta.flags.toString(16)}, but bbolt sets none`);
   }
 }
 
-/** Reads the stored list into `free`. @returns whether there is an intact list */
+/** Reads the stored freelist into `free`. @returns whether there is an intact freelist */
 async function* freelistDamage(bolt: Bolt, claims: Claims, free: Claims, signal?: AbortSignal): AsyncGenerator<Damage, boolean, undefined> {
   const { file, meta } = bolt;
   try {

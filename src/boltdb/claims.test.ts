@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { createClaims } from './walk.ts';
 
-test('a page can be claimed once, and a run only as a whole', () => {
+test('a page can be claimed once, and a run is claimed entirely or not at all', () => {
   const claims = createClaims(100);
   expect(claims.claim(30, 5)).toBeUndefined();
   expect([29, 30, 31, 32, 34, 35].map((id) => claims.has(id))).toEqual([false, true, true, true, true, false]);

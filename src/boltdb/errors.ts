@@ -7,17 +7,17 @@ export function notBolt(sentence: string): WardenError {
 }
 
 export interface Place {
-  /** Absent for places such as the end of the database. */
+  /** Absent for locations that are not pages, such as the end of the database. */
   readonly id?: number;
   /** This is the page of a small bucket, which is stored inside page `id`. */
   readonly inline?: boolean;
-  /** As `path` of a page; absent outside of trees. */
+  /** The same as a page's `path`; absent outside of trees. */
   readonly path?: readonly string[];
 }
 
 export interface Finding {
   readonly page: number | undefined;
-  /** The path of its tree; empty outside of trees. */
+  /** The bucket path of the page's tree; empty outside of trees. */
   readonly bucket: readonly string[];
   readonly reason: string;
 }
@@ -28,21 +28,21 @@ export class Damage extends WardenError {
   constructor(place: Place | string, reason: string) {
     const where = typeof place === 'string' ? place : nameOf(place);
     super('bolt-damaged', `${where} of the database is damaged: ${reason}`, {
-      hint: 'use another backup; `bbolt check FILE` lists all faults of this one',
+      hint: 'use another backup; `bbolt check FILE` lists all problems in this one',
     });
     const { id, path = [] }: Place = typeof place === 'string' ? {} : place;
     this.finding = { page: id, bucket: path, reason };
   }
 }
 
-/** @param place as text for places that are not pages, e.g. `the end` */
+/** @param place a string for locations that are not pages, e.g. `the end` */
 export function damaged(place: Place | string, reason: string): Damage {
   return new Damage(place, reason);
 }
 
 /** @returns e.g. `page 12 (bucket key)` */
 function nameOf({ id, inline = false, path }: Place): string {
-  const owner = path === undefined ? undefined : path.length === 0 ? 'the tree of buckets' : `bucket ${path.join('/')}`;
+  const owner = path === undefined ? undefined : path.length === 0 ? 'the root bucket' : `bucket ${path.join('/')}`;
   const page = `page ${id}`;
   if (inline) return `the inline page of ${owner} in ${page}`;
   if (id === undefined) return owner!;

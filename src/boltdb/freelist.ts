@@ -1,7 +1,7 @@
 /**
- * The stored list of free pages (internal/common/page.go, `FreelistPageIds`): u64 ids after the
- * header. If the count in the header is 0xffff, the first of them is the real count. On Linux, etcd
- * stores no list, and all pages outside the trees are free.
+ * The stored freelist (internal/common/page.go, `FreelistPageIds`): u64 page IDs after the header. If the count in the
+ * header is 0xffff, the first u64 is the real count. On Linux, etcd stores no freelist, and all pages outside the trees
+ * are free.
  */
 import { damaged } from './errors.ts';
 import type { Meta } from './meta.ts';
@@ -12,7 +12,7 @@ const FREELIST = 0x10;
 const COUNT_ELSEWHERE = 0xffff;
 const ID_LENGTH = 8;
 
-/** Page ids are read in pieces: a database of 8 GiB can have 2 million free pages. */
+/** Page IDs are read in chunks, because an 8 GiB database can have 2 million free pages. */
 const CHUNK_LENGTH = 64 * 1024;
 
 export interface Freelist {
@@ -21,15 +21,15 @@ export interface Freelist {
   ids(signal?: AbortSignal): AsyncGenerator<readonly number[]>;
 }
 
-/** @returns undefined when no list is stored. @throws WardenError `bolt-damaged` */
+/** @returns undefined when no freelist is stored. @throws WardenError `bolt-damaged` */
 export async function readFreelist(file: RandomAccess, meta: Meta, signal?: AbortSignal): Promise<Freelist | undefined> {
   const { order, pageSize } = meta;
   if (meta.freelist === undefined) return undefined;
   const [id, highWater] = [Number(meta.freelist), Number(meta.highWater)];
   if (id < 2 || id >= highWater)
-    throw damaged({ id }, `it cannot be the list of free pages, which must begin on a page from 2 to ${highWater - 1}`);
+    throw damaged({ id }, `it cannot be the list of free pages, which must start on a page from 2 to ${highWater - 1}`);
   const header = Buffer.from(await file.read(id * pageSize, HEADER_LENGTH + ID_LENGTH, signal));
-  if (order.id(header, 0) !== id) throw damaged({ id }, `it says that it is page ${order.u64(header, 0)}`);
+  if (order.id(header, 0) !== id) throw damaged({ id }, `its header says that it is page ${order.u64(header, 0)}`);
   const flags = order.u16(header, 8);
   if (flags !== FREELIST) throw damaged({ id }, `its flags are 0x${flags.toString(16)}, the list of free pages has 0x10`);
   const pages = order.u32(header, 12) + 1;

@@ -22,28 +22,25 @@ const FNV_OFFSET = 0xcbf29ce484222325n;
 const FNV_PRIME = 0x100000001b3n;
 const MASK_64 = 0xffffffffffffffffn;
 
-/**
- * The page sizes with which bbolt looks for the second meta page when the first is damaged (db.go,
- * getPageSizeFromSecondMeta).
- */
+/** The page sizes that bbolt tries to find the second meta page when the first is damaged (db.go, getPageSizeFromSecondMeta). */
 const SECOND_META_PLACES = Array.from({ length: 15 }, (_, i) => 1024 << i);
 
 export interface Meta {
   readonly order: ByteOrder;
   readonly pageSize: number;
-  /** The root page of the tree of buckets. */
+  /** The root page of the root bucket. */
   readonly root: bigint;
-  /** The page of the list of free pages; undefined when none is stored, as on Linux. */
+  /** The freelist page; undefined when no freelist is stored, as on Linux. */
   readonly freelist: bigint | undefined;
   /** The first page that was never used, so also the number of pages. */
   readonly highWater: bigint;
   readonly txid: bigint;
-  /** No version of bbolt sets any. */
+  /** No version of bbolt sets any flags. */
   readonly flags: number;
 }
 
 export interface Metas {
-  /** The valid one with the higher txid. */
+  /** The valid meta page with the higher txid. */
   readonly current: Meta;
   /** Pages 0 and 1; undefined when not valid. */
   readonly pages: readonly [Meta | undefined, Meta | undefined];
@@ -60,7 +57,7 @@ export async function readMetas(file: RandomAccess, signal?: AbortSignal): Promi
     if (second !== undefined) break;
   }
   const current = first !== undefined && second !== undefined && second.txid > first.txid ? second : (first ?? second);
-  if (current === undefined) throw notBolt(`the file of ${file.size} bytes has no valid meta page of a bbolt database`);
+  if (current === undefined) throw notBolt(`the file (${file.size} bytes) has no valid bbolt meta page`);
   return { current, pages: [first, second] };
 }
 

@@ -1,11 +1,11 @@
 /**
- * Parses one page, or a run of pages that belong together. All offsets are checked, and WardenError
+ * Parses one page, or a run: a page with its overflow pages. All offsets are checked, and WardenError
  * `bolt-damaged` is thrown.
  *
  * Format: go.etcd.io/bbolt, internal/common/page.go. Header: id u64, flags u16, count u16, overflow
  * u32. Elements of 16 bytes follow; their positions count from the element itself. Element of a
  * leaf: flags u32, position u32, key length u32, value length u32; the value follows its key.
- * Element of a branch: position u32, key length u32, child's page id u64.
+ * Element of a branch: position u32, key length u32, child's page ID u64.
  */
 import type { ByteOrder } from './byte-order.ts';
 import { damaged } from './errors.ts';
@@ -21,7 +21,7 @@ export interface Page {
   /** This is the page of a small bucket, which is stored inside leaf `id`. */
   readonly inline: boolean;
   readonly kind: 'branch' | 'leaf';
-  /** Names of the buckets around it, outermost first; empty in the tree of buckets. */
+  /** The names of the enclosing buckets, outermost first; empty in the root bucket. */
   readonly path: readonly string[];
   readonly order: ByteOrder;
   readonly count: number;
@@ -45,7 +45,8 @@ export interface KeyRange {
 /** @param bytes the first page of a run, or more. */
 export function parsePage(bytes: Buffer, place: Pick<Page, 'id' | 'inline' | 'path'>, order: ByteOrder): Page {
   const flags = order.u16(bytes, 8);
-  if (flags !== BRANCH && flags !== LEAF) throw damaged(place, `its flags are 0x${flags.toString(16)}, a page of a tree has 0x1 or 0x2`);
+  if (flags !== BRANCH && flags !== LEAF)
+    throw damaged(place, `its flags are 0x${flags.toString(16)}, but a branch or leaf page has 0x1 or 0x2`);
   const { id, inline, path } = place;
   return { id, inline, path, kind: flags === LEAF ? 'leaf' : 'branch', order, count: order.u16(bytes, 10), bytes };
 }
@@ -78,7 +79,7 @@ export function leafOffsets(page: Page, range: KeyRange = {}, into?: Uint32Array
   return offsets;
 }
 
-/** Reused for all leaves: `leafEntries` does not wait between writing and reading it. */
+/** Reused for all leaves. This is safe because `leafEntries` is synchronous. */
 let scratch: Uint32Array = new Uint32Array(1024 * OFFSETS_PER_ELEMENT);
 
 /** Returns all entries of a leaf, checked as by {@link leafOffsets}. */
@@ -142,7 +143,7 @@ export function childRange({ count, bytes, keys }: Children, index: number, own:
 
 /**
  * Returns how many bytes of a run its elements need. The rest of the run need not be read.
- * @param page includes at least the whole table of elements
+ * @param page includes at least the complete element table
  */
 export function contentLength(page: Page): number {
   const { bytes, count, order } = page;
@@ -163,7 +164,7 @@ export function tableLength(count: number): number {
 }
 
 /**
- * Compares keys as bbolt does: bytewise and unsigned. Neighbouring keys differ in a few bytes, and
+ * Compares keys as bbolt does: bytewise and unsigned. Neighboring keys differ in a few bytes, and
  * comparing those takes less time than the call into C++ of `Buffer.compare`.
  * @returns a negative number, 0 or a positive number
  */

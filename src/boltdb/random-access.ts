@@ -1,4 +1,4 @@
-/** Reads any part of a file: a local one, compressed frames, or an object in a store. */
+/** Reads any part of a local file, a compressed archive, or an object in a store. */
 export interface RandomAccess {
   readonly size: number;
   /**

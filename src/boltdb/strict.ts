@@ -1,9 +1,8 @@
 /**
- * Checks that a page looks exactly as bbolt writes it, which is stricter than reading needs. bbolt
- * always writes whole pages (internal/common/inode.go, `WriteInodeToPage`, the same since boltdb
- * 1.0): keys and values follow the table in order and without gaps, and a run is as long as they
- * need. So a flipped bit in a position, length or count is found even when it still points into the
- * page.
+ * Checks that a page is laid out exactly as bbolt writes it, which is stricter than reading requires. bbolt always
+ * writes complete pages (internal/common/inode.go, `WriteInodeToPage`, unchanged since boltdb 1.0): keys and values
+ * follow the table in order and without gaps, and a run is only as long as they need. A flipped bit in a position,
+ * length or count is therefore detected even if the result still points into the page.
  */
 import { BUCKET_FLAG, ELEMENT_LENGTH, HEADER_LENGTH, OFFSETS_PER_ELEMENT, type Page, tableLength } from './page.ts';
 import type { PlacedPage } from './tree.ts';
@@ -11,10 +10,7 @@ import type { PlacedPage } from './tree.ts';
 /** bucket.go, `MaxKeySize`. The limits in tree.ts cover values. */
 const MAX_KEY_LENGTH = 32_768;
 
-/**
- * No page of a tree has this many elements (node.go: "too many inodes"), because 0xffff has another
- * meaning in a freelist.
- */
+/** No branch or leaf page has this many elements (node.go: "too many inodes"), because 0xffff has a special meaning in a freelist. */
 const COUNT_LIMIT = 0xffff;
 
 /**
@@ -28,13 +24,13 @@ export function leafFault(page: Page, offsets: Uint32Array): string | undefined 
   for (let i = 0; i < count; i += 1) {
     const flags = order.u32(bytes, HEADER_LENGTH + i * ELEMENT_LENGTH);
     if (flags > BUCKET_FLAG) return `element ${i} has the unknown flags 0x${flags.toString(16)}`;
-    // bbolt stores only buckets there (tx.go, `Cursor`). A lost flag would make the whole bucket
-    // disappear.
-    if (flags !== BUCKET_FLAG && page.path.length === 0) return `element ${i} is not a bucket, but the tree of buckets holds only buckets`;
+    // bbolt stores only buckets in the root bucket (tx.go, `Cursor`). A lost flag would make the entire bucket disappear.
+    if (flags !== BUCKET_FLAG && page.path.length === 0)
+      return `element ${i} is not a bucket, but the root bucket can contain only buckets`;
     const at = i * OFFSETS_PER_ELEMENT;
     const [keyAt, valueAt] = [offsets[at]!, offsets[at + 1]!];
     if (keyAt !== end) return `element ${i} begins at ${keyAt}, but the one before it ends at ${end}`;
-    if (valueAt - keyAt > MAX_KEY_LENGTH) return `the key of element ${i} has ${valueAt - keyAt} bytes, bbolt allows ${MAX_KEY_LENGTH}`;
+    if (valueAt - keyAt > MAX_KEY_LENGTH) return `the key of element ${i} has ${valueAt - keyAt} bytes, but bbolt allows ${MAX_KEY_LENGTH}`;
     end = offsets[at + 2]!;
   }
   if (page.inline && end !== bytes.length) return `its elements need ${end} bytes, but it has ${bytes.length}`;
@@ -55,7 +51,7 @@ export function branchFault(page: Page): string | undefined {
     const keyLength = order.u32(bytes, at + 4);
     if (keyAt !== end) return `element ${i} begins at ${keyAt}, but the one before it ends at ${end}`;
     if (keyLength === 0) return `element ${i} has no key`;
-    if (keyLength > MAX_KEY_LENGTH) return `the key of element ${i} has ${keyLength} bytes, bbolt allows ${MAX_KEY_LENGTH}`;
+    if (keyLength > MAX_KEY_LENGTH) return `the key of element ${i} has ${keyLength} bytes, but bbolt allows ${MAX_KEY_LENGTH}`;
     end = keyAt + keyLength;
   }
   return undefined;

@@ -1,6 +1,6 @@
 /**
- * Reads one tree of pages. Page ids, positions, key order and depth are checked, so that reading
- * ends whatever the bytes are. All functions throw WardenError `bolt-damaged`.
+ * Reads one tree of pages. Page IDs, positions, key order and depth are checked, so that reading terminates on any
+ * input. All functions throw WardenError `bolt-damaged`.
  */
 import { damaged } from './errors.ts';
 import type { Meta } from './meta.ts';
@@ -34,9 +34,9 @@ const MAX_BRANCH_LENGTH = 4 * 2 ** 20;
 export interface Tree {
   readonly file: RandomAccess;
   readonly meta: Meta;
-  /** Names of the buckets around it, outermost first; empty for the tree of buckets. */
+  /** The names of the enclosing buckets, outermost first; empty for the root bucket. */
   readonly path: readonly string[];
-  /** The id of the root page, or the page itself for an inline bucket. */
+  /** The ID of the root page, or the page itself for an inline bucket. */
   readonly root: number | Page;
 }
 
@@ -60,7 +60,7 @@ export async function readPage(tree: Tree, id: number, signal?: AbortSignal): Pr
   const offset = id * pageSize;
   const first = await file.read(offset, pageSize, signal);
   const ownId = order.id(first, 0);
-  if (ownId !== id) throw damaged(place, `it says that it is page ${order.u64(first, 0)}`);
+  if (ownId !== id) throw damaged(place, `its header says that it is page ${order.u64(first, 0)}`);
   const pages = order.u32(first, 12) + 1;
   if (id + pages > highWater) throw damaged(place, `it declares ${pages - 1} more pages, but the database ends at page ${highWater}`);
   const page = parsePage(first, place, order);
@@ -84,8 +84,8 @@ interface Level {
 }
 
 /**
- * Yields the entries of one leaf after the other, beginning with the first key that is not less
- * than `from`. The views are valid until the next batch.
+ * Yields entries one leaf at a time, starting with the first key that is not less than `from`. The views are valid
+ * until the next batch.
  */
 export async function* batchesOf(
   tree: Tree,
@@ -157,13 +157,12 @@ async function rootOf(tree: Tree, signal?: AbortSignal): Promise<Page> {
 
 async function below(tree: Tree, id: number, levels: readonly Level[], signal?: AbortSignal): Promise<Page> {
   if (levels.length > MAX_DEPTH || levels.some((level) => level.id === id))
-    throw damaged({ id, path: tree.path }, `it lies below itself, or below ${MAX_DEPTH} others`);
+    throw damaged({ id, path: tree.path }, `it is its own ancestor, or is more than ${MAX_DEPTH} levels deep`);
   return await readPage(tree, id, signal);
 }
 
 function levelOf(page: Page, range: KeyRange, seeking?: Buffer): Level {
-  // A copy, because the next read may overwrite the page's buffer (RandomAccess), and the branch is
-  // needed after it.
+  // Copy the branch: it is still needed after the next read, which may overwrite the page's buffer (RandomAccess).
   const children = branchChildren({ ...page, bytes: Buffer.from(page.bytes) }, range);
   return { id: page.id, children, range, next: seeking === undefined ? 0 : childFor(children, seeking) };
 }
@@ -174,9 +173,7 @@ function entriesOf(leaf: Page, range: KeyRange, depth: number): readonly Entry[]
   return entries;
 }
 
-/**
- * Returns the child that can hold a key; the first one also for keys that are less than all others.
- */
+/** Returns the child that can contain a key. For a key that is less than all others, this is the first child. */
 function childFor({ count, bytes, keys }: Children, key: Buffer): number {
   const isAtMost = (i: number): boolean => compareBytes(bytes, keys[2 * i]!, keys[2 * i + 1]!, key, 0, key.length) <= 0;
   return Math.max(0, countWhile(count, isAtMost) - 1);
@@ -187,8 +184,8 @@ function countBelow(entries: readonly Entry[], key: Buffer): number {
 }
 
 /**
- * Bisects.
- * @returns how many of the first indices fulfil `condition`, which must stay false once it is false
+ * Performs a binary search.
+ * @returns the number of leading indices that satisfy `condition`, which must stay false once it is false
  */
 function countWhile(count: number, condition: (index: number) => boolean): number {
   let low = 0;

@@ -1,7 +1,6 @@
 /**
- * Checks every page of a tree in the order of keys: its place, its kind, its keys, and that only
- * one page refers to it. A visitor that has already checked the leaves in file order can skip them,
- * so that only branches are read.
+ * Checks every page of a tree in key order: its position, its kind, its keys, and that only one page refers to it. A
+ * visitor that has already checked the leaves in file order can skip them, so that only branches are read.
  */
 import { bucketTree, displayName } from './bucket-header.ts';
 import { Damage, damaged } from './errors.ts';
@@ -23,24 +22,22 @@ import { MAX_DEPTH, type PlacedPage, readPage, type Tree } from './tree.ts';
 
 export interface TreeVisitor {
   /**
-   * Called before the walk reads child `index` of a branch, once per leaf of the database. All
-   * arguments are valid until this returns.
+   * Called before the walk reads child `index` of a branch, once per leaf of the database. All arguments are valid
+   * until this returns.
    * @param upper the upper bound of the keys below the last child, if there is one
-   * @param path names of the buckets around the branch, outermost first; empty in the tree of
-   * buckets
-   * @returns true to skip a leaf without buckets. The visitor then has to check its keys and claim
-   * its pages.
+   * @param path the names of the enclosing buckets, outermost first; empty in the root bucket
+   * @returns true to skip a leaf without buckets. The visitor must then check its keys and claim its pages.
    */
   knows?(branch: Children, index: number, upper: Buffer | undefined, path: readonly string[]): boolean;
   /**
-   * Gets each intact leaf that was read, and the offsets of its elements. Both are valid until this
+   * Receives each intact leaf that was read, and the offsets of its elements. Both are valid until this
    * returns.
    */
   leaf?(page: Page, offsets: Uint32Array, range: KeyRange): void;
 }
 
 export interface WalkOptions {
-  /** The pages of the whole database. Pages that are claimed twice are damaged. */
+  /** Tracks the pages of the entire database. A page that is claimed twice is damaged. */
   readonly claims: Claims;
   readonly signal?: AbortSignal | undefined;
 }
@@ -48,7 +45,7 @@ export interface WalkOptions {
 /**
  * Checks a tree and all buckets in it. The walk continues after a damaged page, but skips the pages
  * below it. Memory holds one leaf and the branches above it.
- * @returns each fault, including the `Damage` errors that the visitor throws
+ * @returns each problem, including the `Damage` errors that the visitor throws
  */
 export async function* damageBelow(tree: Tree, visitor: TreeVisitor, options: WalkOptions): AsyncGenerator<Damage> {
   const { claims, signal } = options;
@@ -63,8 +60,7 @@ export async function* damageBelow(tree: Tree, visitor: TreeVisitor, options: Wa
       if (tooLong !== undefined) throw damaged(page, tooLong);
     }
     if (page.kind === 'branch') {
-      // A copy, because the next read may overwrite the page's buffer, and the branch is needed
-      // after it.
+      // Copy the branch: it is still needed after the next read, which may overwrite the page's buffer.
       const branch = { ...page, bytes: Buffer.from(page.bytes.subarray(0, content)) };
       const children = branchChildren(branch, range);
       const fault = branchFault(branch);
@@ -84,7 +80,7 @@ export async function* damageBelow(tree: Tree, visitor: TreeVisitor, options: Wa
     let below: ReturnType<typeof checkPage>;
     try {
       if (depth > MAX_DEPTH || tree.path.length > MAX_DEPTH)
-        throw damaged({ id: typeof id === 'number' ? id : id.id, path: tree.path }, `it lies below ${MAX_DEPTH} others`);
+        throw damaged({ id: typeof id === 'number' ? id : id.id, path: tree.path }, `it is more than ${MAX_DEPTH} levels deep`);
       page = typeof id === 'number' ? await readPage(tree, id, signal) : { ...id, pages: 1 };
       below = checkPage(page, range, depth);
     } catch (error) {

@@ -1,6 +1,6 @@
 /**
  * Reads the names of users and roles: buckets `auth` (authEnabled), `authUsers` (authpb.User) and
- * `authRoles` (authpb.Role). Both messages begin with the name (3.4 to 3.7). Password hashes are
+ * `authRoles` (authpb.Role). Both messages start with the name (3.4 to 3.7). Password hashes are
  * skipped and never copied.
  */
 import type { Bolt } from '../boltdb/bolt.ts';

@@ -18,7 +18,7 @@ function id(value: bigint): Buffer {
 }
 
 describe('leases', () => {
-  test('have ids of 63 bits', async () => {
+  test('have 63-bit IDs', async () => {
     const far = 7587869134069612298n;
     const entries: Entries = [
       [id(5n), encode([1, 5], [2, 60])],
@@ -28,10 +28,10 @@ describe('leases', () => {
     expect(await Array.fromAsync(leaseIdsOf(await open({})))).toEqual([]);
   });
 
-  test('with another id than their key are refused', async () => {
+  test('whose ID differs from their key are refused', async () => {
     const read = async (key: Buffer, value: Buffer): Promise<unknown> => Array.fromAsync(leaseIdsOf(await open({ lease: [[key, value]] })));
     await expect(read(Buffer.from('abc'), encode([1, 5]))).rejects.toMatchObject({ code: 'not-etcd' });
-    await expect(read(id(255n), encode([1, 5]))).rejects.toThrow(/lease ff says that it is lease 5/);
+    await expect(read(id(255n), encode([1, 5]))).rejects.toThrow(/the entry for lease ff contains lease ID 5/);
     await expect(read(id(5n), Buffer.from([0x0a, 1, 5]))).rejects.toThrow(/a lease cannot be read: field 1 has wire type 2/);
     await expect(read(id(5n), Buffer.from([0x08]))).rejects.toThrow(/ends inside/);
   });
@@ -41,7 +41,7 @@ describe('members', () => {
   const far = 10276657743932975437n;
   const json = (text: string, key = far.toString(16)): Promise<Bolt> => open({ members: [[key, text]] });
 
-  test('have exact ids beyond 2^53', async () => {
+  test('have exact IDs beyond 2^53', async () => {
     const members: Entries = [
       [far.toString(16), `{"id":${far},"peerURLs":["http://a:2380"],"name":"m1","clientURLs":["http://a:2379"]}`],
       ['5', '{"id":5,"peerURLs":["http://b:2380"],"isLearner":true}'],
@@ -61,9 +61,9 @@ describe('members', () => {
     ['[1]', /is not a JSON object/],
     ['null', /is not a JSON object/],
     ['7', /is not a JSON object/],
-    ['{"id":10276657743932975436}', /says that it is member 8e9e05c52164694c/],
-    ['{"id":1.5}', /has no valid id/],
-    ['{"name":"m1"}', /has no valid id/],
+    ['{"id":10276657743932975436}', /contains member ID 8e9e05c52164694c/],
+    ['{"id":1.5}', /has no valid ID/],
+    ['{"name":"m1"}', /has no valid ID/],
     [`{"id":${far},"name":7}`, /name that is not a string/],
     [`{"id":${far},"isLearner":"yes"}`, /isLearner that is not a boolean/],
     [`{"id":${far},"peerURLs":[7]}`, /peerURLs that are not a list of strings/],
@@ -72,7 +72,7 @@ describe('members', () => {
     await expect(json(text).then((db) => membersOf(db))).rejects.toThrow(why);
   });
 
-  test('whose key is not an id are refused', async () => {
+  test('whose key is not an ID are refused', async () => {
     for (const key of ['xyz', 'FF', '0x5', '11112222333344445'])
       await expect(json('{}', key).then((db) => membersOf(db))).rejects.toMatchObject({ code: 'not-etcd' });
   });
@@ -127,9 +127,9 @@ describe('a file of a newer schema', () => {
     expect(() => requireKnownSchema({ storageVersion: '3.7.0' }, 'its proof')).not.toThrow();
   });
 
-  test('bad input: cannot be proved, but its keys can be read', () => {
+  test('cannot be proved, but its keys can be read', () => {
     for (const storageVersion of ['3.8.0', '4.0.0', '10.1.2', '3.10.0']) {
-      expect(newerSchema({ storageVersion })).toContain('this version knows etcd up to 3.7');
+      expect(newerSchema({ storageVersion })).toContain('this version supports etcd up to 3.7');
       expect(() => requireKnownSchema({ storageVersion }, 'its proof')).toThrow(
         expect.objectContaining({ code: 'newer-schema', exitCode: 14, hint: expect.stringContaining('keys can be read') as string }),
       );

@@ -29,7 +29,7 @@ function remove(main: number, key: string, sub = 0): RawRecord {
   };
 }
 
-/** In memory and through scratch: the verdict is the same, and nothing stays open. */
+/** Checks in memory and with scratch files, and asserts that the verdicts match and no file stays open. */
 async function verdict(records: readonly RawRecord[], compactRevision = 0): Promise<number | Error> {
   const scratch = memoryScratch();
   const check = (options: object): Promise<number | Error> =>
@@ -42,7 +42,7 @@ async function verdict(records: readonly RawRecord[], compactRevision = 0): Prom
 
 describe('continuity', () => {
   test.each(['none', 'finished', 'unfinished'] as const)(
-    'property: histories of a sound store follow, compaction: %s',
+    'property: the history of an intact store is continuous, compaction: %s',
     async (compaction) => {
       const random = seeded(60);
       for (let round = 0; round < 8; round += 1) {
@@ -58,7 +58,7 @@ describe('continuity', () => {
       const history = randomHistory({ random, steps: 20, keys: 4, compaction: round % 2 === 0 ? 'none' : 'finished' });
       const above = history.records.filter(({ key }) => parseRevision(key)!.main > history.compactRevision);
       if (above.length < 2) continue;
-      // The very last one leaves no trace: that the file reaches its revision is what the head says.
+      // A missing last record leaves no trace here; the head shows whether the file reaches its revision.
       const missing = above[random.below(above.length - 1)]!;
       const error = await verdict(
         history.records.filter((each) => each !== missing),
@@ -79,7 +79,7 @@ describe('continuity', () => {
     });
   });
 
-  test('accepts a tombstone at the compact revision, a key created after it, and the mark of a raised revision', async () => {
+  test('accepts a tombstone at the compact revision, a key created after it, and the marker of a revision bump', async () => {
     expect(await verdict([remove(4, 'a'), put(5, 'a', 5, 1)], 4)).toBe(2);
     expect(
       await verdict([put(3, 'a', 3, 1), { key: encodeRevision({ main: 9n, sub: 0n, tombstone: false }), value: Buffer.alloc(0) }], 9),
@@ -93,25 +93,30 @@ describe('continuity', () => {
   });
 
   test.each<[string, RawRecord[], number, RegExp]>([
-    ['a missing revision', [put(2, 'a', 2, 1), put(4, 'b', 4, 1)], 0, /revision 4 .* the revision before it is 2/],
-    ['a missing first revision', [put(3, 'a', 3, 1)], 0, /revision 3 .* the revision before it is 1/],
-    ['a missing first revision after the compaction', [put(3, 'a', 3, 1), put(9, 'b', 9, 1)], 7, /before it is 7/],
+    ['a missing revision', [put(2, 'a', 2, 1), put(4, 'b', 4, 1)], 0, /revision 4 .* the previous revision is 2/],
+    ['a missing first revision', [put(3, 'a', 3, 1)], 0, /revision 3 .* the previous revision is 1/],
+    ['a missing first revision after the compaction', [put(3, 'a', 3, 1), put(9, 'b', 9, 1)], 7, /previous revision is 7/],
     ['a missing first change', [put(2, 'a', 2, 1, {}, 1)], 0, /its first change is 1/],
     ['a missing change inside a revision', [put(2, 'a', 2, 1), put(2, 'b', 2, 1, {}, 2)], 0, /its change 2 follows change 0/],
     ['a change with two records', [put(2, 'a', 2, 1), remove(2, 'b')], 0, /its change 0 follows change 0/],
     ['a change with two records below the compaction', [put(2, 'a', 2, 1), remove(2, 'b')], 2, /two records of this change/],
     ['a skipped version', [put(2, 'a', 2, 1), put(3, 'a', 2, 3)], 0, /version 3 of its key follows version 1/],
     ['a creation of an existing key', [put(2, 'a', 2, 1), put(3, 'a', 3, 1)], 0, /version 1 of its key follows version 1/],
-    ['a key that goes on after its deletion', [put(2, 'a', 2, 1), remove(3, 'a'), put(4, 'a', 2, 3)], 0, /version 3 .* follows nothing/],
-    ['another creation', [put(2, 'a', 2, 1), put(3, 'b', 3, 1), put(4, 'b', 2, 2)], 0, /created at revision 2, the version before it at 3/],
+    ['a key that continues after its deletion', [put(2, 'a', 2, 1), remove(3, 'a'), put(4, 'a', 2, 3)], 0, /version 3 .* follows nothing/],
     [
-      'another creation than the compaction left',
+      'a different create revision',
+      [put(2, 'a', 2, 1), put(3, 'b', 3, 1), put(4, 'b', 2, 2)],
+      0,
+      /created at revision 2, but the previous version at 3/,
+    ],
+    [
+      'a create revision that differs from the compacted record',
       [put(2, 'a', 2, 1), put(5, 'a', 3, 2)],
       4,
-      /created at revision 3, the version before it at 2/,
+      /created at revision 3, but the previous version at 2/,
     ],
     ['a key deleted twice', [put(2, 'a', 2, 1), remove(3, 'a'), remove(4, 'a')], 0, /deletes a key that does not exist/],
-    ['another mod_revision', [put(2, 'a', 2, 1, { modRevision: 3n })], 0, /its value gives revision 3/],
+    ['a different mod_revision', [put(2, 'a', 2, 1, { modRevision: 3n })], 0, /its value has mod revision 3/],
     ['a creation after the change', [put(2, 'a', 3, 2)], 0, /created at revision 3/],
     ['no creation', [put(2, 'a', 0, 2)], 0, /created at revision 0/],
     ['no version', [put(2, 'a', 2, 0)], 0, /version 0/],
@@ -121,7 +126,7 @@ describe('continuity', () => {
     ['a deletion without a key', [remove(2, '')], 0, /no key/],
     ['an empty value above the compact revision', [{ key: put(2, 'a', 2, 1).key, value: Buffer.alloc(0) }], 0, /no key/],
     ['a deletion with a value', [put(2, 'a', 2, 1), { key: remove(3, 'a').key, value: put(3, 'a', 2, 2).value }], 0, /more than a key/],
-  ])('%s is found', async (_, records, compactRevision, why) => {
+  ])('%s is detected', async (_, records, compactRevision, why) => {
     const error = await verdict(records, compactRevision);
     expect(error).toMatchObject({ code: 'history-broken' });
     expect((error as Error).message).toMatch(why);
@@ -132,7 +137,7 @@ describe('continuity', () => {
     expect(`${error.message}${error.hint}`).not.toContain('topsecret');
   });
 
-  test('ends with an unreadable record, and with an abort', async () => {
+  test('throws on an unreadable record, and on an abort', async () => {
     expect(await verdict([{ key: put(2, 'a', 2, 1).key, value: Buffer.from('ff', 'hex') }])).toMatchObject({ code: 'not-etcd' });
     await expect(checkContinuity(sourceOf([remove(2, 'a')]), 0n, { signal: AbortSignal.abort(new Error('enough')) })).rejects.toThrow(
       'enough',

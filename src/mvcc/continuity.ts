@@ -1,12 +1,11 @@
 /**
- * Checks that the changes of a database follow from each other, because the structure of the file
- * does not show a missing change.
+ * Checks that the change history of a database is continuous, because the file structure does not reveal a missing
+ * change.
  *
- * Above the compact revision, revisions have no gaps, and the changes of each count from 0. For
- * each key, version v follows v-1 of the same creation, version 1 follows nothing or a deletion,
- * and a deletion follows an existing key. At or below the compact revision, a key has one record,
- * or several during a compaction. These are only checked one by one, and as the base of what
- * follows.
+ * Above the compact revision, revisions have no gaps, and the changes within each revision are numbered from 0. For
+ * each key, version v follows v-1 with the same create revision, version 1 follows nothing or a deletion, and a
+ * deletion follows an existing key. At or below the compact revision, a key has one record, or several during a
+ * compaction. Those records are checked only individually, and as the base for later changes.
  */
 import { digestKey } from './digest.ts';
 import { historyBroken } from './errors.ts';
@@ -17,7 +16,7 @@ import type { RecordSource } from './source.ts';
 import type { DigestOptions } from './survivors.ts';
 
 /**
- * Reads all records, and twice after a compaction. Error messages never show keys, which may be
+ * Reads all records, in two passes if the database was compacted. Error messages never show keys, which may be
  * secrets.
  * @param compactRevision scheduled or finished; 0n when nothing was compacted
  * @returns the number of records
@@ -29,9 +28,9 @@ export async function checkContinuity(source: RecordSource, compactRevision: big
   const fold = createKeyFold(chains(compactRevision), { scratch, limitBytes });
 
   /**
-   * Relative to the compact revision, revisions are small numbers, even after a restore that raised
-   * them. Older ones can be more than 2^53 away and are rounded. So different ones may look equal,
-   * but equal ones never look different.
+   * Relative to the compact revision, revisions are small numbers, even after a restore that bumped them. Older
+   * revisions can be more than 2^53 away and are rounded, so different revisions may compare equal, but equal revisions
+   * never compare different.
    */
   function relative(revision: bigint): number {
     return Number(revision - compactRevision);
@@ -55,8 +54,7 @@ export async function checkContinuity(source: RecordSource, compactRevision: big
       }
       await fold.settle();
     }
-    // The second pass finds what the first changes above the compact revision follow. Only their
-    // keys are remembered.
+    // The second pass finds the predecessor of each key's first change above the compact revision. Only those keys are tracked.
     if (compactRevision > 0n) {
       bases: for await (const batch of source.records({ signal })) {
         for (const { key, value } of batch) {
@@ -75,9 +73,9 @@ export async function checkContinuity(source: RecordSource, compactRevision: big
 }
 
 /**
- * Checks a record by itself.
+ * Checks a single record.
  * @param raised allows the empty value that `--bump-revision` leaves at the compact revision
- * @returns the fault, or undefined
+ * @returns the problem, or undefined
  */
 export function recordProblem(record: KeyValue, main: bigint, tombstone: boolean, raised: boolean): string | undefined {
   const { key, createRevision, modRevision, version, value, lease } = record;
@@ -87,7 +85,7 @@ export function recordProblem(record: KeyValue, main: bigint, tombstone: boolean
     const bare = createRevision === 0n && modRevision === 0n && version === 0n && lease === 0n && value.length === 0;
     return bare ? undefined : 'it is a deletion, but has more than a key';
   }
-  if (modRevision !== main) return `its value gives revision ${modRevision}`;
+  if (modRevision !== main) return `its value has mod revision ${modRevision}`;
   if (createRevision < 1n || createRevision > modRevision) return `its key cannot have been created at revision ${createRevision}`;
   if (version < 1n || (version === 1n) !== (createRevision === modRevision))
     return `it is version ${version} of a key that was created at revision ${createRevision}`;
@@ -108,13 +106,13 @@ function sequence(compactRevision: bigint): (main: bigint, sub: bigint) => strin
     const since = before > start ? before : start;
     if (sub === 0n ? main === since + 1n : main === before && sub === beforeSub + 1n) return undefined;
     if (main === before) return `its change ${sub} follows change ${beforeSub}`;
-    return main === since + 1n ? `its first change is ${sub}` : `the revision before it is ${since}`;
+    return main === since + 1n ? `its first change is ${sub}` : `the previous revision is ${since}`;
   };
 }
 
 /**
- * Columns per key: the first change above the compact revision, and the last one so far. In the
- * end, LAST holds the change that the first one must follow.
+ * Columns per key: the first change above the compact revision, and the latest change so far. After the second pass,
+ * LAST holds the predecessor of the first change.
  */
 const FIRST_MAIN = 0;
 const FIRST_CREATE = 1;
@@ -134,7 +132,7 @@ function chains(compactRevision: bigint): FoldRules {
       throw broken(revision, `version ${version} of its key follows ${beforeVersion === 0 ? 'nothing' : `version ${beforeVersion}`}`);
     if (version > 1 && create !== beforeCreate) {
       const created = [create, beforeCreate].map((each) => compactRevision + BigInt(each));
-      throw broken(revision, `its key was created at revision ${created[0]}, the version before it at ${created[1]}`);
+      throw broken(revision, `its key was created at revision ${created[0]}, but the previous version at ${created[1]}`);
     }
   }
   return {
@@ -165,5 +163,5 @@ function chains(compactRevision: bigint): FoldRules {
 }
 
 function broken(revision: bigint, why: string): Error {
-  return historyBroken(`the change at revision ${revision} is wrong: ${why}`);
+  return historyBroken(`the change at revision ${revision} is invalid: ${why}`);
 }

@@ -1,7 +1,6 @@
 /**
- * Seeded 64-bit digests, which stand for keys where a pass must remember millions of them. Two keys
- * share one with a chance of 1 in 2^64, so an unexpected result is computed again with another seed
- * before it counts.
+ * Seeded 64-bit digests, which represent keys when a pass must track millions of them. Two keys collide with a
+ * probability of 1 in 2^64, so an unexpected result is recomputed with a different seed before it is trusted.
  */
 
 /**
@@ -11,16 +10,15 @@
 export type KeyDigest = (key: Buffer, seed: number, out: Uint32Array) => void;
 
 /**
- * MurmurHash3_x86_128 (public domain, A. Appleby) with two lanes. Each lane has its own constants
- * and takes in the other one, so a collision in one lane does not make one in the other more
- * likely.
+ * MurmurHash3_x86_128 (public domain, A. Appleby) with two lanes. Each lane has its own constants and mixes in the
+ * other lane, so a collision in one lane does not make a collision in the other more likely.
  * @param seed an unsigned 32-bit number
  */
 export function digestKey(key: Buffer, seed: number, out: Uint32Array): void {
   digestBytes(key, 0, key.length, seed, out);
 }
 
-/** The same for the bytes from `from` to `to`, without a view for each key. */
+/** Digests the bytes from `from` to `to`, without creating a view for each key. */
 export function digestBytes(bytes: Uint8Array, from: number, to: number, seed: number, out: Uint32Array): void {
   const length = to - from;
   let a = seed | 0;

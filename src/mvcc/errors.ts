@@ -4,10 +4,10 @@ const HINT = { hint: 'verify another copy of this backup, or use another backup'
 
 /** @param why what is wrong, without the bytes of keys or values: they may be secrets */
 export function notEtcd(why: string): WardenError {
-  return new WardenError('not-etcd', `not a database of etcd, or a damaged one: ${why}`, HINT);
+  return new WardenError('not-etcd', `not an etcd database, or a damaged one: ${why}`, HINT);
 }
 
-/** @param why as above */
+/** @param why what is wrong, without the bytes of keys or values */
 export function historyBroken(why: string): WardenError {
-  return new WardenError('history-broken', `the changes of the database contradict each other: ${why}`, HINT);
+  return new WardenError('history-broken', `the change history of the database is inconsistent: ${why}`, HINT);
 }

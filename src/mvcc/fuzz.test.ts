@@ -39,7 +39,7 @@ function file(): Buffer {
   }).bytes;
 }
 
-/** Everything that is ever read of a database. */
+/** Runs every reader over a database. */
 async function readAll(bytes: Buffer): Promise<void> {
   const db = await openBolt(inMemory(bytes));
   const head = await readHead(db);
@@ -58,7 +58,7 @@ async function readAll(bytes: Buffer): Promise<void> {
     await read();
 }
 
-test('fault 9: reading changed, truncated and mixed files ends with a documented error, or none', async () => {
+test('reading modified, truncated and mixed files succeeds or throws a documented error', async () => {
   for (let round = 0; round < 60; round += 1) {
     const bytes = file();
     if (round % 5 === 0) {

@@ -9,7 +9,7 @@ import type { RawRecord } from './source.ts';
 
 const compactions = ['none', 'finished', 'unfinished'] as const;
 
-/** Pairs (R, C) that a member could answer with, C = -1 where nothing was compacted: the outermost and some between. */
+/** Returns pairs (R, C) that a member could report, with C = -1 if nothing was compacted: the extremes and a sample between them. */
 function pairs(history: ModelHistory, random: Random): [bigint, bigint][] {
   const all: [bigint, bigint][] = [];
   for (let r = history.compactRevision; r <= history.revision; r += 1n)
@@ -28,7 +28,7 @@ describe.each(compactions)('HashKV, compaction: %s', (compaction) => {
         const options = { revision, compactRevision, compactionFinished: history.compactionFinished };
         expect(await hashKv(source, options), `round ${round}, R=${revision} C=${compactRevision}`).toBe(expected);
       }
-      // Without knowing what the source's own compaction left behind, more is remembered and the same comes out.
+      // Without the source's finished compaction, more keys are tracked, and the result is the same.
       const last = { revision: history.revision, compactRevision: history.compactRevision };
       expect(await hashKv(source, last)).toBe(naiveHashKv(history.records, last.revision, last.compactRevision));
     }
@@ -57,7 +57,7 @@ describe('HashKV', () => {
   const at = { revision: history.revision, compactRevision: history.revision - 4n };
   const expected = naiveHashKv(history.records, at.revision, at.compactRevision);
 
-  test('handles more changed keys than the first tables hold', async () => {
+  test('handles more changed keys than the initial tables hold', async () => {
     const put = (main: number, key: string, created: number, version: bigint): RawRecord => ({
       key: encodeRevision({ main: BigInt(main), sub: 0n, tombstone: false }),
       value: encodeKeyValue({
@@ -79,12 +79,12 @@ describe('HashKV', () => {
       expect(await hashKv(sourceOf(records, 100), { revision, compactRevision, compactionFinished })).toBe(whole);
   });
 
-  test('another seed gives the same hash', async () => {
+  test('a different seed gives the same hash', async () => {
     for (const seed of [0, 1, 0xffffffff, 0x12345678]) expect(await hashKv(source, { ...at, seed })).toBe(expected);
   });
 
-  test('is wrong when two keys share a digest, and right with another seed', async () => {
-    // With seed 1 all keys are one; with another they are what they are.
+  test('is wrong when two keys share a digest, and correct with a different seed', async () => {
+    // With seed 1 all keys collide; any other seed uses the real digest.
     const weak: KeyDigest = (key, seed, out) => (seed === 1 ? out.fill(7) : digestKey(key, seed, out));
     expect(await hashKv(source, { ...at, seed: 1, digest: weak })).not.toBe(expected);
     expect(await hashKv(source, { ...at, seed: 2, digest: weak })).toBe(expected);
@@ -92,7 +92,7 @@ describe('HashKV', () => {
       expect(await hashKv(source, { ...at, seed: 2, digest: weak, limitBytes, scratch: memoryScratch() })).toBe(expected);
   });
 
-  test('is wrong when a finished compaction left more than one record of a key, and right without assuming one', async () => {
+  test('is wrong when a finished compaction left more than one record of a key, and correct without assuming one', async () => {
     const random = seeded(45);
     let spoiled = 0;
     for (let round = 0; round < 12; round += 1) {
@@ -119,7 +119,7 @@ describe('HashKV', () => {
     expect(met).toBe(5);
   });
 
-  test('handles more records than the first bits hold, through scratch files', async () => {
+  test('handles more records than the initial bitmap holds, with scratch files', async () => {
     const long = randomHistory({ random: seeded(44), steps: 800, keys: 12 });
     expect(long.records.length).toBeGreaterThan(1300);
     const question = { revision: long.revision, compactRevision: long.revision - 10n };

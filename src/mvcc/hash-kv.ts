@@ -18,20 +18,17 @@ export interface HashKvOptions extends DigestOptions {
   /** R: at most the last revision of the source. */
   readonly revision: bigint;
   /**
-   * C of the member whose hash must match: from the source's own compact revision to R, or at most
+   * C on the member whose hash must match: from the source's own compact revision to R, or at most
    * 0n when nothing was compacted.
    */
   readonly compactRevision: bigint;
-  /**
-   * The finished compaction of the source (`finishedCompactRev`). It spares remembering keys that
-   * changed before it.
-   */
+  /** The source's last finished compaction (`finishedCompactRev`). Keys that changed only before it need not be tracked. */
   readonly compactionFinished?: bigint | undefined;
 }
 
 /**
  * @returns an unsigned 32-bit number
- * @throws WardenError `revision-compacted` when C is above R, which no server answers
+ * @throws WardenError `revision-compacted` when C is above R, which every server rejects
  */
 export async function hashKv(source: RecordSource, options: HashKvOptions): Promise<number> {
   const { revision, compactRevision, compactionFinished = 0n, signal } = options;

@@ -34,7 +34,7 @@ describe('head', () => {
     });
   });
 
-  test('the revision is that of the last record, also of a tombstone', async () => {
+  test('the revision is that of the last record, even if it is a tombstone', async () => {
     expect((await headOf({ key: records, meta: [] })).revision).toBe(41n);
     expect((await headOf({ key: [...records, [revision(99, 3, true), '']], meta: [] })).revision).toBe(99n);
   });
@@ -46,19 +46,19 @@ describe('head', () => {
     ];
     expect(await headOf({ key: records, meta })).toMatchObject({ revision: 41n, compactRevision: 30n });
     expect(await headOf({ key: [], meta })).toMatchObject({ revision: 30n, compactRevision: 30n });
-    // A restore that raised the revision marks everything before it compacted.
+    // A restore that bumped the revision marks everything before it compacted.
     expect(await headOf({ key: records, meta: [['finishedCompactRev', revision(1_000_000_041)]] })).toMatchObject({
       revision: 1_000_000_041n,
     });
   });
 
-  test('a finished compaction without a record near it counts as a raised revision', async () => {
+  test('a finished compaction without a record near it counts as a revision bump', async () => {
     const finished = async (main: number): Promise<bigint> =>
       (await headOf({ key: records, meta: [['finishedCompactRev', revision(main)]] })).compactionFinished;
     expect(await finished(20)).toBe(20n);
     expect(await finished(41 + 65_535)).toBe(65_576n);
     expect(await finished(41 + 65_536)).toBe(0n);
-    // Writes went on above it.
+    // Writes continued after the bump.
     const later: Entries = [...records, [revision(1_000_000_050), '']];
     expect(await headOf({ key: later, meta: [['finishedCompactRev', revision(1_000_000_041)]] })).toMatchObject({
       compactRevision: 1_000_000_041n,
@@ -83,7 +83,7 @@ describe('head', () => {
     expect(releaseOf(await headOf({ ...young, cluster: [['clusterVersion', '3.6.0']] }))).toBe('3.6.0');
   });
 
-  test('alarms have exact ids beyond 2^53', async () => {
+  test('alarms have exact IDs beyond 2^53', async () => {
     const nospace = Buffer.from('08ffffffffffffffffff011001', 'hex');
     const corrupt = Buffer.from('08051002', 'hex');
     expect(
@@ -106,12 +106,12 @@ describe('head', () => {
   test('errors name the entry that etcd cannot have written', async () => {
     await expect(headOf({ key: [] })).rejects.toMatchObject({
       code: 'not-etcd',
-      message: expect.stringContaining('no bucket meta') as string,
+      message: expect.stringContaining('bucket "meta" is missing') as string,
     });
-    await expect(headOf({ meta: [] })).rejects.toThrow(/no bucket key/);
-    await expect(headOf({ key: [['hello', 'x']], meta: [] })).rejects.toThrow(/the last record, of 5 bytes, is not a revision$/);
+    await expect(headOf({ meta: [] })).rejects.toThrow(/bucket "key" is missing/);
+    await expect(headOf({ key: [['hello', 'x']], meta: [] })).rejects.toThrow(/the last record \(5 bytes\) is not a revision$/);
     await expect(headOf({ key: [], meta: [['scheduledCompactRev', 'x']] })).rejects.toThrow(
-      /scheduledCompactRev, of 1 bytes, is not a revision$/,
+      /scheduledCompactRev \(1 bytes\) is not a revision$/,
     );
     await expect(headOf({ key: [], meta: [['term', 'x']] })).rejects.toThrow(/term has 1 bytes/);
     await expect(headOf({ key: [], meta: [], alarm: [['x', '']] })).rejects.toThrow(/bucket alarm/);
@@ -119,14 +119,14 @@ describe('head', () => {
 });
 
 describe('revisions', () => {
-  test('are encoded in the order of changes, and parsed again', () => {
+  test('sort in the order of changes when encoded, and can be parsed back', () => {
     const all = [revision(2), revision(2, 1), revision(2, 1, true), revision(256), revision(2 ** 40)];
     expect([...all].sort(Buffer.compare)).toEqual(all);
     expect(parseRevision(revision(7, 3, true))).toEqual({ main: 7n, sub: 3n, tombstone: true });
     expect(parseRevision(revision(2 ** 52))).toEqual({ main: 2n ** 52n, sub: 0n, tombstone: false });
   });
 
-  test('of other bytes are undefined', () => {
+  test('parse as undefined from invalid bytes', () => {
     const wrongMark = Buffer.concat([revision(7), Buffer.from('x')]);
     const noSeparator = revision(7).fill(0, 8, 9);
     const negative = Buffer.from(revision(7)).fill(0xff, 0, 1);

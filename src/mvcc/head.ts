@@ -1,6 +1,6 @@
 /**
  * Reads the revisions, schema and alarms of an etcd database. The response header of a snapshot
- * cannot tell them: writes continue while the snapshot streams.
+ * cannot provide them, because writes continue while the snapshot streams.
  *
  * Sources: server/storage/schema (bucket names and encodings) and mvcc/kvstore.go (restore), the
  * same from 3.4 to 3.7 unless noted.
@@ -13,28 +13,28 @@ import { encodeRevision, isRevision, mainOf } from './revision.ts';
 export interface Head {
   /** The current revision; 1 in an empty store. */
   readonly revision: bigint;
-  /** Older revisions are gone. 0 when nothing was ever compacted, where etcd's HashKV says -1. */
+  /** Older revisions are gone. 0 when nothing was ever compacted, where etcd's HashKV reports -1. */
   readonly compactRevision: bigint;
   /**
    * The last compaction that has certainly removed its records: at or below it, each key has at
    * most one. Less than `compactRevision` during a compaction, and 0 when it may never have run, as
-   * after a restore that raised the revision.
+   * after a restore that bumped the revision.
    */
   readonly compactionFinished: bigint;
   /** The raft index that was applied last; undefined in a 3.4 database without any write. */
   readonly consistentIndex: bigint | undefined;
-  /** The raft term of that index; from 3.5 on. */
+  /** The raft term of that index, stored since 3.5. */
   readonly term: bigint | undefined;
   /** Written by 3.6 and later, some time after an upgrade. */
   readonly storageVersion: string | undefined;
   /** 3.6+ when there is a storage version, 3.5 when there is a term or `confState`. */
   readonly etcdSchema: '3.4' | '3.5' | '3.6+';
-  /** The lowest release of the members. etcd writes it some seconds before the storage version. */
+  /** The lowest etcd version among the members. etcd writes it a few seconds before the storage version. */
   readonly clusterVersion?: string | undefined;
   readonly alarms: readonly StoredAlarm[];
 }
 
-/** The newest release that the data names: no older one may start on it. */
+/** Returns the newest etcd release recorded in the data. No older release may start on this data. */
 export function releaseOf({
   storageVersion,
   etcdSchema,
@@ -44,7 +44,7 @@ export function releaseOf({
   return clusterVersion !== undefined && minorIn(clusterVersion) > minorIn(stored) ? clusterVersion : stored;
 }
 
-/** NaN for another text. */
+/** Returns NaN if the string is not a 3.x version. */
 function minorIn(version: string): number {
   return Number(/^3\.(\d{1,3})\b/.exec(version)?.[1]);
 }
@@ -57,7 +57,7 @@ export interface StoredAlarm {
 /** @throws WardenError `not-etcd`, `bolt-damaged` */
 export async function readHead(db: Bolt, signal?: AbortSignal): Promise<Head> {
   const [meta, records] = [await db.bucket('meta', signal), await db.bucket('key', signal)];
-  if (meta === undefined || records === undefined) throw notEtcd(`it has no bucket ${meta === undefined ? 'meta' : 'key'}`);
+  if (meta === undefined || records === undefined) throw notEtcd(`bucket "${meta === undefined ? 'meta' : 'key'}" is missing`);
   const last = mainIn((await records.last(signal))?.key, 'the last record');
   const scheduled = mainIn(await meta.get(Buffer.from('scheduledCompactRev'), signal), 'scheduledCompactRev');
   const finished = mainIn(await meta.get(Buffer.from('finishedCompactRev'), signal), 'finishedCompactRev');
@@ -65,10 +65,10 @@ export async function readHead(db: Bolt, signal?: AbortSignal): Promise<Head> {
   const storageVersion = (await meta.get(Buffer.from('storageVersion'), signal))?.toString();
   const since35 = term !== undefined || (await meta.get(Buffer.from('confState'), signal)) !== undefined;
   return {
-    // After a compaction of everything, or a restore that raised the revision, the current revision
+    // After a compaction of everything, or a restore that bumped the revision, the current revision
     // has no record.
     revision: max(last, finished, scheduled, 1n),
-    // A scheduled compaction counts: etcd refuses older reads from that moment, and resumes the
+    // A scheduled compaction counts: etcd rejects older reads from then on, and resumes the
     // compaction after a restart.
     compactRevision: max(scheduled, finished),
     compactionFinished: (await hasRecordNear(records, finished, signal)) ? finished : 0n,
@@ -83,7 +83,7 @@ export async function readHead(db: Bolt, signal?: AbortSignal): Promise<Head> {
 
 /**
  * A compaction keeps the last put up to its revision, and only deletes can follow that put. If the
- * last record is further away than this, the revision was probably raised. Mistaking that for a
+ * last record is further away than this, the revision was probably bumped. Mistaking that for a
  * compaction would count keys twice; the opposite mistake only costs time.
  */
 export const RAISED_FROM = 2n ** 16n;
@@ -125,7 +125,7 @@ async function integer(meta: Bucket, name: string, signal?: AbortSignal): Promis
 /** @returns 0n for undefined bytes */
 function mainIn(bytes: Buffer | undefined, what: string): bigint {
   if (bytes === undefined) return 0n;
-  if (!isRevision(bytes)) throw notEtcd(`${what}, of ${bytes.length} bytes, is not a revision`);
+  if (!isRevision(bytes)) throw notEtcd(`${what} (${bytes.length} bytes) is not a revision`);
   return mainOf(bytes);
 }
 

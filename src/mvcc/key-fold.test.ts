@@ -35,7 +35,7 @@ describe('the digest of a key', () => {
 });
 
 describe('the table', () => {
-  test('finds all claimed digests after it has grown, also the one of only zeros', () => {
+  test('finds all claimed digests after growing, including the all-zero digest', () => {
     const table = new KeyTable(2);
     expect(table.find(0, 0)).toBe(-1);
     const keys: [number, number][] = [[0, 0], [0, 2], [5, 0], ...Array.from({ length: 1500 }, (_, i) => digest(`k${i}`))];
@@ -100,7 +100,7 @@ describe('a fold', () => {
     const [found, expected] = [new Map<string, [number, number]>(), new Map<string, [number, number]>()];
     const scratch = memoryScratch();
     const fold = createKeyFold(rules(found), limitBytes === undefined ? {} : { scratch, limitBytes });
-    // One part begins with so many keys that its table is written in several pieces, and one key later takes most rows.
+    // One partition starts with so many keys that its table is written in several chunks, and one key later receives most rows.
     for (let i = 0; i < 4000; i += 1) {
       const low = Math.imul(i + 1, 0x9e3779b1) >>> 0;
       fold.push(i, low, i);

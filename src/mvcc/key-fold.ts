@@ -1,7 +1,7 @@
 /**
- * Folds the changes of each key into a few numbers, in bounded memory. There are 64 tables, each
- * for a 64th of all digests. When they exceed the limit, they go to scratch files, as do all later
- * rows. At the end, each part is folded by itself, in the original order.
+ * Folds the changes of each key into a few numbers, in bounded memory. The digests are partitioned into 64 tables. When
+ * the tables exceed the limit, they spill to scratch files, as do all later rows. At the end, each partition is folded
+ * separately, in the original order.
  */
 import type { Scratch, ScratchFile } from './scratch.ts';
 import { KeyTable } from './key-table.ts';
@@ -14,9 +14,9 @@ const PARTS = 64;
 const PIECE_LENGTH = 64 * 2 ** 10;
 
 export interface FoldRules {
-  /** The number of numbers per key. */
+  /** The number of values per key. */
   readonly columns: number;
-  /** The table holds unsigned 32-bit integers. The numbers of rows may be any. */
+  /** If set, the table holds unsigned 32-bit integers. Rows may still contain any numbers. */
   readonly words?: boolean;
   /**
    * Applies one row to the key's slot, which `claim` or `find` returns. It may run later, so it may
@@ -29,7 +29,7 @@ export interface FoldRules {
 export interface KeyFold {
   /** Adds a row for the key with this digest. */
   push(high: number, low: number, a: number, b?: number, c?: number): void;
-  /** Await this between batches of rows. It writes to scratch what exceeds the limit. */
+  /** Await this between batches of rows. It spills to scratch files when the limit is exceeded. */
   settle(): Promise<void>;
   /** Whether rows now go to scratch files, and are applied in `finish`. */
   readonly spilled: boolean;
@@ -43,14 +43,14 @@ export interface KeyFold {
 interface Part {
   table: KeyTable;
   file: ScratchFile | undefined;
-  /** The number of table slots at the beginning of the file. */
+  /** The number of table slots at the start of the file. */
   states: number;
   rows: Buffer[];
   used: number;
 }
 
 const ROW_LENGTH = 8 + 3 * 8;
-/** Enough for a table of 8192 slots. More is not reserved in advance, because fewer keys may come. */
+/** Enough for a table of 8192 slots. More is not reserved in advance, because there may be fewer keys. */
 const FIRST_KEYS = 6000;
 
 /** The size of one buffer of rows. */
@@ -73,14 +73,14 @@ export function createKeyFold(
   }));
   let spilled = false;
   /**
-   * Buffers that are full and wait to be written. Asking each part in every `settle` would take
-   * longer than the rows in between.
+   * The number of full buffers that are waiting to be written. Checking every partition in each `settle` would take
+   * longer than processing the rows in between.
    */
   let full = 0;
   const spare: Buffer[] = [];
 
   /**
-   * Writes the tables to the beginning of the scratch files: their content is older than all rows
+   * Writes the tables to the start of the scratch files: their content is older than all rows
    * that follow.
    */
   async function spill(to: Scratch): Promise<void> {
@@ -187,7 +187,7 @@ export function createKeyFold(
   };
 }
 
-/** Yields the bytes from `start` to `end` in buffers of whole items. */
+/** Yields the bytes from `start` to `end` in buffers of complete items. */
 async function* pieces(file: ScratchFile, start: number, end: number, itemLength: number): AsyncGenerator<Buffer> {
   const most = Math.max(1, Math.floor(PIECE_LENGTH / itemLength)) * itemLength;
   for (let at = start; at < end; at += most) yield await file.read(at, Math.min(most, end - at));

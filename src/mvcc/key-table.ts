@@ -1,6 +1,6 @@
 /**
  * Maps digests of keys to numbers, with open addressing in typed arrays. For a million keys it
- * needs 20 MB, and a Map with strings 100 MB.
+ * needs 20 MB, where a Map with string keys needs 100 MB.
  */
 const FIRST_SLOTS = 16;
 
@@ -21,7 +21,7 @@ export class KeyTable {
 
   /**
    * @param words store unsigned 32-bit integers, in half the memory
-   * @param keys the expected number, because growing costs time and memory
+   * @param keys the expected number of keys, because growing costs time and memory
    */
   constructor(columns: number, words = false, keys = 0) {
     this.columns = columns;
@@ -41,7 +41,7 @@ export class KeyTable {
     return this.slots * (DIGEST_BYTES + this.values.BYTES_PER_ELEMENT * this.columns);
   }
 
-  /** Returns the slot of a digest, or -1. Its numbers begin at `values[slot * columns]`. */
+  /** Returns the slot of a digest, or -1. Its numbers start at `values[slot * columns]`. */
   find(high: number, low: number): number {
     const slot = this.#seek(high | 0, inUse(high, low));
     return this.taken(slot) ? slot : -1;
@@ -67,7 +67,7 @@ export class KeyTable {
     return this.#digests[slot * 2] !== 0 || this.#digests[slot * 2 + 1] !== 0;
   }
 
-  /** The two halves of the digest. */
+  /** `high` and `low` return the two halves of the digest. */
   high(slot: number): number {
     return this.#digests[slot * 2]! >>> 0;
   }
@@ -109,7 +109,7 @@ export class KeyTable {
   }
 }
 
-/** Two zeros mark a free slot, so the digest of two zeros gets a 1. */
+/** Two zeros mark a free slot, so the all-zero digest is stored with a low half of 1. */
 function inUse(high: number, low: number): number {
   return high === 0 && low === 0 ? 1 : low | 0;
 }

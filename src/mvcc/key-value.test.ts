@@ -21,7 +21,7 @@ describe('a KeyValue', () => {
     expect(parseKeyValue(hex('0a01611002180320022a0162'))).toEqual(plain);
   });
 
-  test('has only a key in a tombstone, and nothing in the mark of a raised revision', () => {
+  test('has only a key in a tombstone, and nothing in the marker of a revision bump', () => {
     const none = { createRevision: 0n, modRevision: 0n, version: 0n, value: Buffer.alloc(0), lease: 0n, unknown: [] };
     expect(parseKeyValue(hex('0a0161'))).toEqual({ ...none, key: Buffer.from('a') });
     expect(parseKeyValue(Buffer.alloc(0))).toEqual({ ...none, key: Buffer.alloc(0) });
@@ -43,23 +43,23 @@ describe('a KeyValue', () => {
 
   test.each([
     ['a tag without a value', '10', 'ends inside a varint'],
-    ['a number that goes on', '1080', 'ends inside a varint'],
+    ['an unterminated varint', '1080', 'ends inside a varint'],
     ['more than 64 bits', '10ffffffffffffffffff02', 'more than 64 bits'],
-    ['ten bytes that go on', '10ffffffffffffffffffff', 'more than 64 bits'],
+    ['an unterminated ten-byte varint', '10ffffffffffffffffffff', 'more than 64 bits'],
     ['more bytes than needed', '108000', 'more bytes than it needs'],
     ['far more bytes than needed', '1080808080808080808000', 'more bytes than it needs'],
-    ['a key that is longer than the record', '0a0261', 'longer than the rest'],
+    ['a key that is longer than the record', '0a0261', 'past the end of the message'],
     ['a key without a length', '0a', 'ends inside a varint'],
-    ['a length that is negative', '0affffffffffffffffff01', 'longer than the rest'],
-    ['a long key that is cut', '0a8101' + '61'.repeat(128), 'longer than the rest'],
-    ['an unknown field that is cut', '3d010203', 'longer than the rest'],
+    ['a length that is negative', '0affffffffffffffffff01', 'past the end of the message'],
+    ['a truncated long key', '0a8101' + '61'.repeat(128), 'past the end of the message'],
+    ['a truncated unknown field', '3d010203', 'past the end of the message'],
     ['a number where the key belongs', '0801', 'field 1 has wire type 0 instead of 2'],
     ['bytes where the version belongs', '220161', 'field 4 has wire type 2 instead of 0'],
-    ['field 0', '0001', 'impossible number'],
-    ['a field beyond all numbers', '808080801001', 'impossible number'],
+    ['field 0', '0001', 'invalid number'],
+    ['a field number that is too large', '808080801001', 'invalid number'],
     ['a group', '3b', 'wire type 3'],
-    ['a key twice', '0a01610a0162', 'field 1 stands in it twice'],
-    ['a version twice', '0a016120012001', 'field 4 stands in it twice'],
+    ['a key twice', '0a01610a0162', 'field 1 appears twice'],
+    ['a version twice', '0a016120012001', 'field 4 appears twice'],
   ])('is refused with %s', (_, bytes, why) => {
     expect(() => parseKeyValue(hex(bytes))).toThrow(
       expect.objectContaining({ code: 'not-etcd', message: expect.stringContaining(why) as string }),

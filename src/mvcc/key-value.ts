@@ -12,7 +12,7 @@ export interface KeyValue {
   readonly modRevision: bigint;
   readonly version: bigint;
   readonly value: Buffer;
-  /** 0n means none. Lease ids use all 63 bits. */
+  /** 0n means none. Lease IDs use all 63 bits. */
   readonly lease: bigint;
   /** Fields of later etcd versions, with their tags. */
   readonly unknown: readonly Buffer[];
@@ -45,7 +45,7 @@ export function parseKeyValue(bytes: Buffer): KeyValue {
       (unknown ??= []).push(bytes.subarray(start, cursor.at));
       continue;
     }
-    if ((seen & (1 << field)) !== 0) throw invalid(cursor, `field ${field} stands in it twice`);
+    if ((seen & (1 << field)) !== 0) throw invalid(cursor, `field ${field} appears twice`);
     seen |= 1 << field;
     if (field === 1 || field === 5) {
       expectWire(cursor, tag, BYTES);
@@ -79,7 +79,7 @@ export function keyOf(bytes: Buffer): Buffer {
 export function valueOf(bytes: Buffer): Buffer {
   const key = keyOf(bytes);
   const cursor: Cursor = { bytes, at: key.byteOffset - bytes.byteOffset + key.length, what: 'a KeyValue' };
-  // Only numbers stand between key and value. Fields in another order need the whole parser.
+  // Only varints lie between the key and the value. Any other field order needs the full parser.
   while (key.length > 0 && cursor.at < bytes.length) {
     const tag = readTag(cursor);
     if (tag === VALUE) return readBytes(cursor);

@@ -1,11 +1,11 @@
 /**
- * Recognises the keys of a Kubernetes API server. Its clients remember revisions, so its store must
- * never return to an earlier one. `/registry` is the default of `--etcd-prefix`, the others are those of
- * OpenShift. With any prefix, the API server notes its compactions in COMPACT_KEY.
+ * Recognizes the keys of a Kubernetes API server. Its clients cache revisions, so its store must never go back to an
+ * earlier revision. `/registry` is the default `--etcd-prefix`, and the other prefixes are OpenShift's. With any
+ * prefix, the API server records its compactions in COMPACT_KEY.
  */
 const REGISTRIES = ['/registry/', '/kubernetes.io/', '/openshift.io/'].map((prefix) => Buffer.from(prefix));
 const SLASH = 0x2f;
-/** API servers encrypt values after this prefix (apiserver/pkg/storage/value). */
+/** API servers put this prefix on values that are encrypted at rest (apiserver/pkg/storage/value). */
 const SEALED = Buffer.from('k8s:enc:');
 const COMPACT_KEY = Buffer.from('compact_rev_key');
 
@@ -18,7 +18,7 @@ export function isKubernetesKey(bytes: Uint8Array, from: number, to: number): bo
 
 /** Whether an API server has encrypted the value between `from` and `to`. */
 export function isSealed(bytes: Uint8Array, from = 0, to: number = bytes.length): boolean {
-  // Objects in protobuf begin with `k8s` too.
+  // Protobuf-encoded objects also start with `k8s`.
   return bytes[from + 3] === SEALED[3] && to - from >= SEALED.length && begins(bytes, from, SEALED);
 }
 

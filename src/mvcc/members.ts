@@ -1,7 +1,6 @@
 /**
- * Reads the buckets `members` and `members_removed`. The key is the id in lower-case hex, the value
- * is membership.Member as JSON, or `removed`. The JSON holds the id as a number of 64 bits, which
- * JSON.parse would round.
+ * Reads the buckets `members` and `members_removed`. The key is the member ID in lower-case hex; the value is
+ * membership.Member as JSON, or `removed`. The JSON contains the ID as a 64-bit number, which JSON.parse would round.
  */
 import type { Bolt } from '../boltdb/bolt.ts';
 import { notEtcd } from './errors.ts';
@@ -17,7 +16,7 @@ export interface StoredMember {
 
 export interface StoredMembership {
   readonly members: readonly StoredMember[];
-  /** Members with these ids can never join again. */
+  /** Members with these IDs can never join again. */
   readonly removed: readonly bigint[];
 }
 
@@ -34,7 +33,7 @@ export async function membersOf(db: Bolt, signal?: AbortSignal): Promise<StoredM
 }
 
 function parseMember(id: bigint, text: string): StoredMember {
-  const broken = (why: string): Error => notEtcd(`the entry of member ${id.toString(16)} ${why}`);
+  const broken = (why: string): Error => notEtcd(`the entry for member ${id.toString(16)} ${why}`);
   let fields: unknown;
   try {
     fields = JSON.parse(text, exactly);
@@ -51,7 +50,7 @@ function parseMember(id: bigint, text: string): StoredMember {
   }
 
   const { id: ownId, name = '', isLearner = false } = member;
-  if (ownId !== id) throw broken(typeof ownId === 'bigint' ? `says that it is member ${ownId.toString(16)}` : 'has no valid id');
+  if (ownId !== id) throw broken(typeof ownId === 'bigint' ? `contains member ID ${ownId.toString(16)}` : 'has no valid ID');
   if (typeof name !== 'string') throw broken('has a name that is not a string');
   if (typeof isLearner !== 'boolean') throw broken('has a value of isLearner that is not a boolean');
   return { id, name, peerUrls: strings('peerURLs'), clientUrls: strings('clientURLs'), isLearner };
@@ -64,6 +63,6 @@ function exactly(_key: string, value: unknown, context?: { readonly source?: str
 
 function idOf(key: Buffer): bigint {
   const text = key.toString('latin1');
-  if (!/^[0-9a-f]{1,16}$/.test(text)) throw notEtcd(`the id of a member, of ${key.length} bytes, is not a hexadecimal number`);
+  if (!/^[0-9a-f]{1,16}$/.test(text)) throw notEtcd(`a member ID (${key.length} bytes) is not a hexadecimal number`);
   return BigInt(`0x${text}`);
 }

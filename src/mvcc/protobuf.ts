@@ -21,11 +21,11 @@ export interface Cursor {
   readonly what: string;
 }
 
-/** Reads a field number times 8 plus a wire type. */
+/** Reads a tag: the field number times 8, plus the wire type. */
 export function readTag(cursor: Cursor): number {
   const tag = readUnsigned(cursor);
   const number = tag >>> 3;
-  if (tag > MAX_FIELD * 8 + 7 || number === 0) throw invalid(cursor, 'a field has an impossible number');
+  if (tag > MAX_FIELD * 8 + 7 || number === 0) throw invalid(cursor, 'a field has an invalid number');
   return tag;
 }
 
@@ -88,11 +88,11 @@ export function readBytes(cursor: Cursor): Buffer {
   return cursor.bytes.subarray(cursor.at - length, cursor.at);
 }
 
-/** @returns their number */
+/** @returns the number of bytes skipped */
 function skipBytes(cursor: Cursor): number {
   const length = readUnsigned(cursor);
   cursor.at += length;
-  if (cursor.at > cursor.bytes.length) throw invalid(cursor, 'a field is longer than the rest of it');
+  if (cursor.at > cursor.bytes.length) throw invalid(cursor, 'a field extends past the end of the message');
   return length;
 }
 
@@ -102,7 +102,7 @@ export function skipValue(cursor: Cursor, tag: number): void {
   else if (wire === BYTES) skipBytes(cursor);
   else if (wire === FIXED64 || wire === FIXED32) {
     cursor.at += wire === FIXED64 ? 8 : 4;
-    if (cursor.at > cursor.bytes.length) throw invalid(cursor, 'a field is longer than the rest of it');
+    if (cursor.at > cursor.bytes.length) throw invalid(cursor, 'a field extends past the end of the message');
   } else throw invalid(cursor, `a field has wire type ${wire}`);
 }
 

@@ -20,7 +20,7 @@ async function mains(source: RecordSource, from?: bigint): Promise<bigint[]> {
 describe('the records of a database', () => {
   const entries: Entries = Array.from({ length: 100 }, (_, i) => [revision(2 + (i >> 1), i & 1, i % 5 === 0), `value ${i}`] as const);
 
-  test('can be read several times, in the order of revisions, from any revision on', async () => {
+  test('can be read several times, in revision order, starting at any revision', async () => {
     const source = await sourceOf({ key: entries, meta: [] });
     const all = entries.map((_, i) => BigInt(2 + (i >> 1)));
     expect(await mains(source)).toEqual(all);
@@ -36,16 +36,16 @@ describe('the records of a database', () => {
   });
 
   test('must exist, and their keys must be revisions', async () => {
-    await expect(sourceOf({ meta: [] })).rejects.toThrow(/no bucket key/);
+    await expect(sourceOf({ meta: [] })).rejects.toThrow(/bucket "key" is missing/);
     const bad = await sourceOf({ key: [...entries, ['hello', 'x']], meta: [] });
     await expect(mains(bad)).rejects.toMatchObject({
       code: 'not-etcd',
-      message: expect.stringContaining('of 5 bytes, is not a revision') as string,
+      message: expect.stringContaining('(5 bytes) is not a revision') as string,
     });
   });
 });
 
-test('isRevision recognises revisions', () => {
+test('isRevision recognizes revisions', () => {
   expect(isRevision(revision(7, 3))).toBe(true);
   expect(isRevision(revision(7, 3, true))).toBe(true);
   expect([isTombstone(revision(7)), isTombstone(revision(7, 0, true))]).toEqual([false, true]);

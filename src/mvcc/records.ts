@@ -10,7 +10,7 @@ import type { RecordSource } from './source.ts';
  */
 export async function recordsOf(db: Bolt, signal?: AbortSignal): Promise<RecordSource> {
   const bucket = await db.bucket('key', signal);
-  if (bucket === undefined) throw notEtcd('it has no bucket key');
+  if (bucket === undefined) throw notEtcd('bucket "key" is missing');
   return {
     async *records(options = {}) {
       const { from, signal } = options;
@@ -19,7 +19,7 @@ export async function recordsOf(db: Bolt, signal?: AbortSignal): Promise<RecordS
         // Files in memory ignore the signal, but a pass over 8 GiB must still be abortable.
         signal?.throwIfAborted();
         for (const { key, isBucket } of batch)
-          if (isBucket || !isRevision(key)) throw notEtcd(`a key of the records, of ${key.length} bytes, is not a revision`);
+          if (isBucket || !isRevision(key)) throw notEtcd(`a record key (${key.length} bytes) is not a revision`);
         yield batch;
       }
     },

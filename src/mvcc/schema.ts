@@ -1,10 +1,10 @@
 /**
- * Recognises databases of etcd versions that this program does not know yet. etcd raises
+ * Recognizes databases from etcd versions that etcd-warden does not support yet. etcd increases
  * `storageVersion` with each minor version that changes the stored data, and refuses newer files
  * itself (server/storage/schema/schema.go).
  *
  * Keys of such a file may be read, because bbolt and the records have not changed since 3.0. Proofs
- * and restores are refused: HashKV may cover other bytes, and a restored cluster may not start.
+ * and restores are refused: HashKV may cover different bytes, and a restored cluster may not start.
  */
 import { WardenError } from '../errors.ts';
 import { notEtcd } from './errors.ts';
@@ -16,17 +16,17 @@ export interface Versioned {
 const KNOWN = { major: 3, minor: 7 };
 
 /**
- * @returns a sentence for users when the schema is newer, otherwise undefined
+ * @returns a user-facing explanation when the schema is newer, otherwise undefined
  * @throws WardenError `not-etcd` when the storage version is not a version
  */
 export function newerSchema({ storageVersion }: Versioned): string | undefined {
   // etcd up to 3.5 writes none; 3.6 and later write it when all members have been upgraded.
   if (storageVersion === undefined) return undefined;
   const match = /^(\d{1,6})\.(\d{1,6})\.(\d{1,6})(?:[-+].*)?$/.exec(storageVersion);
-  if (match === null) throw notEtcd('its storage version is not a version');
+  if (match === null) throw notEtcd('its storage version is malformed');
   const [major, minor] = [Number(match[1]), Number(match[2])];
   if (major < KNOWN.major || (major === KNOWN.major && minor <= KNOWN.minor)) return undefined;
-  return `it was written by etcd ${major}.${minor}, and this version knows etcd up to ${KNOWN.major}.${KNOWN.minor}`;
+  return `it was written by etcd ${major}.${minor}, and this version supports etcd up to ${KNOWN.major}.${KNOWN.minor}`;
 }
 
 /**
@@ -37,6 +37,6 @@ export function requireKnownSchema(head: Versioned, what: string): void {
   const newer = newerSchema(head);
   if (newer !== undefined)
     throw new WardenError('newer-schema', `${what} would not be reliable: ${newer}`, {
-      hint: 'use a newer etcd-warden; keys can be read with this one',
+      hint: 'upgrade etcd-warden; keys can be read with this version',
     });
 }

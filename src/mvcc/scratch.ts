@@ -1,6 +1,6 @@
 /**
- * Stores what does not fit into memory. The caller provides it, because this folder never touches a
- * disk (archive/scratch.ts does).
+ * Stores data that does not fit in memory. The caller provides the implementation (archive/scratch.ts), because code in
+ * this directory never touches a disk.
  */
 export interface Scratch {
   /** Creates an empty file that no other process can open. */
@@ -9,7 +9,7 @@ export interface Scratch {
 
 export interface ScratchFile {
   readonly size: number;
-  /** The caller may reuse `bytes` when this resolves, and may append more before. */
+  /** The caller may reuse `bytes` when this resolves, and may append more before then. */
   append(bytes: Buffer): Promise<void>;
   /** Reads exactly `length` bytes into a new buffer. */
   read(offset: number, length: number): Promise<Buffer>;

@@ -6,13 +6,10 @@ export interface RawRecord {
   readonly value: Buffer;
 }
 
-/**
- * Gives records in the order of their revisions. The functions in this folder that look at history
- * need nothing else.
- */
+/** Provides records in revision order. This is the only input that the history functions in this directory need. */
 export interface RecordSource {
   /**
-   * Yields the records in batches. The views are valid until the next batch. Each call begins a new
+   * Yields the records in batches. The views are valid until the next batch. Each call starts a new
    * pass.
    * @param options.from the first main revision to read
    */

@@ -19,7 +19,7 @@ async function live(history: ModelHistory, revision: bigint, options = {}, batch
   return found;
 }
 
-/** The model's answer, in the order of last changes. */
+/** Returns the model's result, ordered by last change. */
 function expected(history: ModelHistory, revision: bigint): string[] {
   const changes = [...stateAt(history.changes, revision).values()];
   return changes.sort((a, b) => Number(a.main - b.main) || Number(a.sub - b.sub)).map(line);
@@ -48,10 +48,10 @@ describe('revisions that a file does not hold', () => {
   test('are refused, and the hint gives the range that it holds', async () => {
     expect(() => requireRevision(history, 40n)).not.toThrow();
     expect(() => requireRevision(history, 90n)).not.toThrow();
-    const hint = 'it holds revisions 40 to 90';
+    const hint = 'the database contains revisions 40 to 90';
     expect(() => requireRevision(history, 91n)).toThrow(expect.objectContaining({ code: 'revision-future', hint }));
     expect(() => requireRevision(history, 39n)).toThrow(
-      expect.objectContaining({ code: 'revision-compacted', hint: `${hint}; an older backup may hold this one` }),
+      expect.objectContaining({ code: 'revision-compacted', hint: `${hint}; an older backup may contain this revision` }),
     );
     const fresh = { revision: 1n, compactRevision: 0n, compactionFinished: 0n };
     expect(() => requireRevision(fresh, 1n)).not.toThrow();

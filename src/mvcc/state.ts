@@ -1,5 +1,5 @@
 /**
- * Reads the state at a revision from records alone. A compaction keeps the whole state at its own
+ * Reads the state at a revision from records alone. A compaction keeps the complete state at its own
  * revision, so every revision since then can be read.
  */
 import { WardenError } from '../errors.ts';
@@ -16,15 +16,19 @@ export type History = Pick<Head, 'revision' | 'compactRevision' | 'compactionFin
  */
 export function requireRevision(history: History, revision: bigint): void {
   const oldest = history.compactRevision > 1n ? history.compactRevision : 1n;
-  const hint = `it holds revisions ${oldest} to ${history.revision}`;
+  const hint = `the database contains revisions ${oldest} to ${history.revision}`;
   if (revision > history.revision)
     throw new WardenError('revision-future', `revision ${revision} is newer than the newest one in the database, ${history.revision}`, {
       hint,
     });
   if (revision < oldest)
-    throw new WardenError('revision-compacted', `revision ${revision} is gone: the database was compacted at revision ${oldest}`, {
-      hint: `${hint}; an older backup may hold this one`,
-    });
+    throw new WardenError(
+      'revision-compacted',
+      `revision ${revision} is no longer available: the database was compacted at revision ${oldest}`,
+      {
+        hint: `${hint}; an older backup may contain this revision`,
+      },
+    );
 }
 
 /**

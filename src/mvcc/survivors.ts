@@ -1,6 +1,6 @@
 /**
  * Finds the records that are the last change of a key that exists at a revision: the state at that
- * revision, which HashKV calls `keep`. Only keys that change above `floor` are remembered, because
+ * revision, which HashKV calls `keep`. Only keys that change above `floor` are tracked, because
  * a finished compaction leaves at most one record of each key below it.
  */
 import { digestKey, type KeyDigest } from './digest.ts';
@@ -12,9 +12,9 @@ import type { Scratch } from './scratch.ts';
 import type { RawRecord, RecordSource } from './source.ts';
 
 export interface DigestOptions {
-  /** For digests that do not fit into memory. Without it, memory is not bounded. */
+  /** Stores digests that do not fit in memory. Without it, memory use is unbounded. */
   readonly scratch?: Scratch | undefined;
-  /** 32 bits. The result only depends on it when two keys share a digest. */
+  /** A 32-bit seed. It affects the result only if two keys share a digest. */
   readonly seed?: number | undefined;
   readonly signal?: AbortSignal | undefined;
   /** For tests: a weaker digest, and a smaller memory limit than FOLD_BYTES. */
@@ -24,14 +24,14 @@ export interface DigestOptions {
 
 interface SurvivorQuestion {
   readonly revision: bigint;
-  /** The last revision whose records are judged; at most `revision`. */
+  /** The last revision whose records are evaluated; at most `revision`. */
   readonly upTo: bigint;
   /** Each key has at most one record up to here; at most `upTo`. */
   readonly floor: bigint;
 }
 
 export interface Survivors {
-  /** Returns a judge for one pass, which must see every record with main <= upTo, in order. */
+  /** Returns a predicate for one pass. It must be called for every record with main <= upTo, in order. */
   judge(): (record: RawRecord, main: bigint) => boolean;
   /** The number of keys that exist at `revision` and changed last after `upTo`. */
   readonly beyond: number;
@@ -41,10 +41,7 @@ export interface Survivors {
 const NOTE = 0;
 const ASK = 1;
 
-/**
- * @throws WardenError errors of `source`, `not-etcd` for a value without a key, `disk-full` of
- * scratch
- */
+/** @throws WardenError errors from `source`, `not-etcd` for a value without a key, `disk-full` from scratch files */
 export async function findSurvivors(source: RecordSource, question: SurvivorQuestion, options: DigestOptions = {}): Promise<Survivors> {
   const { revision, upTo, floor } = question;
   const { seed = 0, digest = digestKey, signal, scratch, limitBytes } = options;
@@ -92,10 +89,7 @@ export async function findSurvivors(source: RecordSource, question: SurvivorQues
     throw error;
   }
 
-  /**
-   * Spilled tables cannot be searched while records pass. So all questions are asked in advance,
-   * and the answers are kept as bits.
-   */
+  /** Spilled tables cannot be searched during a pass, so all lookups are queued in advance, and their results are stored in a bitmap. */
   async function askAll(): Promise<void> {
     const next = counter(floor);
     let index = -1;

@@ -7,7 +7,7 @@ import type { PageSink } from './sink.ts';
 
 const BLOCK_LENGTH = 2 ** 20;
 
-/** Blocks that may wait for the disk while the next ones are filled. */
+/** The number of blocks that may be in flight to the disk while the next block is filled. */
 const AHEAD = 3;
 
 export class Blocks {
@@ -19,7 +19,7 @@ export class Blocks {
   readonly #writing = new Set<Promise<void>>();
   #failure: Error | undefined;
 
-  /** @param offset of the first byte in the file */
+  /** @param offset the file offset of the first byte */
   constructor(sink: PageSink, offset: number) {
     this.#sink = sink;
     this.#offset = offset;
@@ -66,7 +66,7 @@ export class Blocks {
     // A leaf with large values can be longer than a block.
     this.#block = needed > BLOCK_LENGTH ? Buffer.allocUnsafeSlow(needed) : (this.#spare.pop() ?? Buffer.allocUnsafeSlow(BLOCK_LENGTH));
     if (used === 0 || this.#failure !== undefined) return;
-    // At once: a write that waited for the one before it would begin only when the main thread has time.
+    // Start the write immediately. If it waited for the previous write, it would start only when the main thread is idle.
     const writing = this.#write(offset, block, used).finally(() => this.#writing.delete(writing));
     this.#writing.add(writing);
   }

@@ -1,5 +1,5 @@
 /**
- * Replaces small buckets of a database in place. Their new pages and a new tree of buckets are
+ * Replaces small buckets of a database in place. Their new pages and a new root bucket are
  * appended, and only then do the meta pages refer to them. No page in use is overwritten, so a
  * crash leaves either the old database or the new one.
  */
@@ -15,7 +15,7 @@ import { bucketValue, type Pages, type StoredBucket, writeBuckets } from './tree
 
 export interface BucketEdit {
   readonly name: BucketName;
-  /** The new content of the bucket in the order of keys; undefined removes the bucket. */
+  /** The new content of the bucket in key order; undefined removes the bucket. */
   readonly entries: readonly NewEntry[] | undefined;
 }
 
@@ -25,19 +25,18 @@ export interface EditSink extends PageSink {
 }
 
 export interface Edited {
-  /** The new length of the database. The caller cuts off what follows it in the file. */
+  /** The new length of the database. The caller truncates the file to this length. */
   readonly bytes: number;
 }
 
-/** A limit for memory. etcd has about a dozen buckets, and the small ones are stored in this tree. */
+/** This limits memory use. etcd has about a dozen buckets, and the small ones are stored inline in the root bucket. */
 const MAX_ROOT_BYTES = 16 * 2 ** 20;
 
 /**
- * Leaves the other buckets as they are. Drops a stored list of free pages, which would now be
- * wrong; etcd finds the free pages itself.
+ * Leaves the other buckets unchanged. Drops a stored freelist, which would now be stale; etcd finds the free pages
+ * itself.
  * @param file reads the file that the sink writes
- * @throws WardenError `not-bolt`, `bolt-damaged`, `failed` for entries that are not in order, and
- * errors of the sink
+ * @throws WardenError `not-bolt`, `bolt-damaged`, `failed` for entries that are not in order, and errors from the sink
  */
 export async function editBuckets(file: RandomAccess, edits: readonly BucketEdit[], sink: EditSink, signal?: AbortSignal): Promise<Edited> {
   const { meta, metas } = await openBolt(file, signal);
@@ -49,10 +48,10 @@ export async function editBuckets(file: RandomAccess, edits: readonly BucketEdit
   let bytes = 0;
   for await (const batch of batchesOf(rootTree(file, meta), { signal })) {
     for (const { key, value, isBucket } of batch) {
-      if (!isBucket) throw damaged('the tree of buckets', `its entry ${displayName(key)} is not a bucket`);
+      if (!isBucket) throw damaged('the root bucket', `its entry ${displayName(key)} is not a bucket`);
       if (edited.has(key.toString('latin1'))) continue;
       bytes += key.length + value.length;
-      if (bytes > MAX_ROOT_BYTES) throw damaged('the tree of buckets', `it is larger than ${MAX_ROOT_BYTES} bytes`);
+      if (bytes > MAX_ROOT_BYTES) throw damaged('the root bucket', `it is larger than ${MAX_ROOT_BYTES} bytes`);
       buckets.push({ key: Buffer.from(key), value: Buffer.from(value) });
     }
   }

@@ -21,7 +21,7 @@ export function writeHeader(
 
 /**
  * Encodes a small bucket that is stored in its parent's leaf: a header of 16 zeros, then a leaf
- * without an id.
+ * without an ID.
  */
 export function inlineBucket(entries: readonly NewEntry[], order: ByteOrder): Buffer {
   const image = Buffer.alloc(BUCKET_HEADER_LENGTH + leafLength(entries));
@@ -54,13 +54,13 @@ export interface NewMeta {
   readonly root: number;
   /** The length of the database in pages. */
   readonly pages: number;
-  /** Even, as bbolt writes page 0 in even transactions. */
+  /** Must be even, because bbolt writes page 0 in even transactions. */
   readonly txid: bigint;
 }
 
 /**
- * Writes both meta pages. Page 1 comes first: it makes the new tree current, and then page 0 says
- * the same. They name no list of free pages, so etcd treats all pages outside the tree as free.
+ * Writes both meta pages. Page 1 is written first and makes the new tree current; page 0 then refers to the same tree.
+ * Neither refers to a freelist, so etcd treats all pages outside the tree as free.
  */
 export async function writeMetaPages(sink: PageSink, { pageSize, root, pages, txid }: NewMeta, order: ByteOrder): Promise<void> {
   for (const id of [1, 0]) {

@@ -1,6 +1,6 @@
 /**
- * Writes a tree of pages from entries that come in the order of their keys: one leaf after the
- * other, and each branch as soon as it is full. Memory holds one open page per level.
+ * Writes a tree of pages from entries that arrive in key order: leaf by leaf, and each branch as soon as it is full.
+ * One open page per level is kept in memory.
  */
 import { WardenError } from '../../errors.ts';
 import type { ByteOrder } from '../byte-order.ts';
@@ -19,19 +19,19 @@ export const FILL = 0.9;
 const MAX_KEY_LENGTH = 32_768;
 const MAX_VALUE_LENGTH = 2 ** 31 - 2;
 
-/**
- * No page of a tree may have 0xffff elements (node.go, `write`), which has another meaning in a
- * list of free pages.
- */
+/** No branch or leaf page may have 0xffff elements (node.go, `write`), because that count has a special meaning in a freelist. */
 const MOST_ELEMENTS = 0xfffe;
 
 /** bbolt never splits a page with fewer elements (node.go, `minKeysPerPage`). */
 const LEAST_ELEMENTS = 2;
 
-/** A leaf with small entries that is less full is not taken over as a whole, so that a new database is no larger than etcd would write it. */
+/**
+ * A leaf with small entries is copied as a unit only if it is at least this full, so that a new database is no larger
+ * than etcd would write it.
+ */
 const TAKEN_FILL = 0.8;
 
-/** The part of all bytes that may stay free because a leaf ends before one that is taken over. */
+/** The fraction of all bytes that may be wasted by closing a leaf early, before a copied leaf. */
 const FREE_PART = 1 / 64;
 
 export interface Pages {
@@ -53,12 +53,12 @@ export class TreeWriter {
   /** The last key of the open leaf. */
   #lastAt = 0;
   #lastLength = 0;
-  /** The last key of the leaf before it, in a buffer that grows. */
+  /** The last key of the previous leaf, in a buffer that grows. */
   #lastKey: Buffer = Buffer.alloc(64);
   readonly #branches: Branch[] = [];
-  /** How many bytes may still stay free. */
+  /** The number of bytes that may still be wasted. */
   #free: number;
-  /** A leaf that was taken over, as long as nothing follows it. */
+  /** A copied leaf that nothing follows yet. */
   #taken: Child | undefined;
 
   constructor(pages: Pages) {
@@ -75,8 +75,9 @@ export class TreeWriter {
    * before it
    */
   add(bytes: Buffer, at: number, keyLength: number, valueLength: number, flags = 0): void | Promise<void> {
-    if (keyLength === 0 || keyLength > MAX_KEY_LENGTH) throw writeError(`a key has ${keyLength} bytes, 1 to ${MAX_KEY_LENGTH} are allowed`);
-    if (valueLength > MAX_VALUE_LENGTH) throw writeError(`a value has ${valueLength} bytes, at most ${MAX_VALUE_LENGTH} are allowed`);
+    if (keyLength === 0 || keyLength > MAX_KEY_LENGTH)
+      throw writeError(`a key has ${keyLength} bytes, but only 1 to ${MAX_KEY_LENGTH} are allowed`);
+    if (valueLength > MAX_VALUE_LENGTH) throw writeError(`a value has ${valueLength} bytes, but at most ${MAX_VALUE_LENGTH} are allowed`);
     if (this.count > 0 && !this.#ascends(bytes, at, keyLength)) throw writeError('a key is not greater than the one before it');
     this.#attachTaken();
     const length = keyLength + valueLength;
@@ -99,8 +100,8 @@ export class TreeWriter {
   }
 
   /**
-   * Whether to take over a whole leaf. That costs much less than adding its entries.
-   * @param length of its header, table and entries
+   * Whether to copy a leaf as a unit, which is much cheaper than adding its entries.
+   * @param length the length of its header, table and entries
    */
   takesLeaf(count: number, length: number): boolean {
     const { pageSize } = this.#pages;
@@ -110,7 +111,7 @@ export class TreeWriter {
 
   /**
    * Adds all entries of a leaf. Await the result before the next call.
-   * @param bytes hold a sound leaf at `at`, in the byte order of this database and without buckets
+   * @param bytes hold an intact leaf at `at`, in the byte order of this database and without buckets
    * @throws WardenError `failed` when its first key is not greater than the one before it
    */
   addLeaf(bytes: Buffer, at: number, count: number, length: number): void | Promise<void> {
@@ -161,7 +162,7 @@ export class TreeWriter {
     this.#taken = undefined;
   }
 
-  /** Keeps the last key of a leaf. */
+  /** Records the last key of a leaf. */
   #remember(bytes: Buffer, at: number, length: number): void {
     if (length > this.#lastKey.length) this.#lastKey = Buffer.alloc(2 * length);
     bytes.copy(this.#lastKey, 0, at, at + length);
@@ -250,7 +251,7 @@ export class TreeWriter {
 }
 
 interface Child {
-  /** The first key below it. */
+  /** The first key in the child's subtree. */
   readonly key: Buffer;
   readonly id: number;
 }
@@ -261,13 +262,13 @@ interface Branch {
   length: number;
 }
 
-/** An entry of the tree of buckets: its value is a bucket's header, or a whole small bucket. */
+/** An entry of the root bucket. Its value is a bucket header, or an entire inline bucket. */
 export interface StoredBucket {
   readonly key: Buffer;
   readonly value: Buffer;
 }
 
-/** Writes the tree of buckets, and waits until the sink has all pages. @returns the root page */
+/** Writes the root bucket, and waits until the sink has all pages. @returns the root page */
 export async function writeBuckets(pages: Pages, buckets: readonly StoredBucket[]): Promise<number> {
   const sorted = buckets.toSorted((a, b) => Buffer.compare(a.key, b.key));
   const root = await writeTree(pages, sorted, BUCKET_FLAG);

@@ -13,7 +13,7 @@ interface MemorySink extends PageSink {
   readonly offsets: number[];
 }
 
-/** Like a disk it has nothing of a buffer once the write is over, and takes its time. */
+/** Like a disk, this sink is asynchronous and does not retain a buffer after the write. */
 function memorySink(start: Buffer = Buffer.alloc(0)): MemorySink {
   let bytes = Buffer.from(start);
   const offsets: number[] = [];
@@ -107,7 +107,7 @@ function leavesOf(bytes: Buffer): { readonly at: number; readonly length: number
 }
 
 describe('a written database', () => {
-  test('property: has no faults and holds all entries, for any sizes', async () => {
+  test('property: passes the check and contains all entries, for any sizes', async () => {
     const random = seeded(6);
     for (let round = 0; round < 3; round += 1) {
       const pageSize = [1024, 4096, 16_384, 65_536][random.below(4)]!;
@@ -143,7 +143,7 @@ describe('a written database', () => {
   test.each([
     ['small records', { key: 20, value: 60 }, 2000, 0.2],
     ['records of all sizes', { key: 40, value: 600 }, 400, 0],
-  ])('property: holds all entries when whole leaves of another database are taken over: %s', async (_, sizes, count, least) => {
+  ])('property: contains all entries when leaves are copied from another database: %s', async (_, sizes, count, least) => {
     const random = seeded(61);
     for (const missing of [0, 3, 40]) {
       const entries = randomEntries(random, count, sizes);
@@ -168,7 +168,7 @@ describe('a written database', () => {
       await bucket.end();
       await writer.finish();
       await expectSound(sink.bytes);
-      expect((await contentOf(sink.bytes))['key'], `${missing} of 100 leaves miss an entry`).toEqual(asHex(kept));
+      expect((await contentOf(sink.bytes))['key'], `${missing} of 100 leaves lack an entry`).toEqual(asHex(kept));
       expect(whole).toBeGreaterThanOrEqual(leaves * (missing === 40 ? 0 : least));
       expect(sink.bytes.length).toBeLessThan(1.05 * (await write({ key: kept }, { pageSize: 1024 })).length);
     }
@@ -196,7 +196,7 @@ describe('a written database', () => {
     expect(sink.offsets.slice(0, -2)).toEqual(sink.offsets.slice(0, -2).toSorted((a, b) => a - b));
   });
 
-  test('stores a small bucket in the tree of buckets, and a large one in pages of its own', async () => {
+  test('stores a small bucket inline in the root bucket, and a large one in its own pages', async () => {
     const sink = memorySink();
     const writer = createBoltWriter(sink, { pageSize: 1024 });
     const small = [{ key: Buffer.from('a'), value: Buffer.from('b') }];
@@ -212,7 +212,7 @@ describe('a written database', () => {
   test.each([
     ['a key that is not greater', ['b', 'a'], /not greater/],
     ['a key twice', ['a', 'a'], /not greater/],
-    ['the beginning of the key before it', ['ab', 'a'], /not greater/],
+    ['a prefix of the previous key', ['ab', 'a'], /not greater/],
     ['an empty key', [''], /0 bytes/],
     ['a key that is too long', ['x'.repeat(32_769)], /32769 bytes/],
   ])('refuses %s', (_, keys, sentence) => {
@@ -222,11 +222,11 @@ describe('a written database', () => {
     expect(() => add(keys.at(-1)!)).toThrow(sentence);
   });
 
-  test('refuses two buckets of the same name, and a bucket before the last one has ended', async () => {
+  test('refuses a duplicate bucket name, and a new bucket while the previous one is still open', async () => {
     const writer = createBoltWriter(memorySink(), { pageSize: 1024 });
     const first = writer.bucket('first');
-    expect(() => writer.bucket('second')).toThrow(/has not ended/);
-    await expect(writer.finish()).rejects.toThrow(/has not ended/);
+    expect(() => writer.bucket('second')).toThrow(/is still open/);
+    await expect(writer.finish()).rejects.toThrow(/is still open/);
     await first.end();
     expect(() => writer.bucket('first')).toThrow(/already exists/);
   });
@@ -266,10 +266,10 @@ describe('an edited database', () => {
   const tuple = (entries: readonly NewEntry[]): [Buffer, Buffer][] => entries.map(({ key, value }) => [key, value]);
 
   test.each([
-    ['none stored', 'absent', false],
-    ['a stored list of free pages', 'stored', false],
-    ['a large one', 'large', false],
-    ['numbers of another machine', 'stored', true],
+    ['no stored freelist', 'absent', false],
+    ['a stored freelist', 'stored', false],
+    ['a large freelist', 'large', false],
+    ['big-endian byte order', 'stored', true],
   ] as const)('has the new buckets, and keeps the others: %s', async (_, freelist, bigEndian) => {
     const source = boltFile(
       { key: tuple(records), members: tuple(old), gone: tuple(old), alarm: tuple(old) },

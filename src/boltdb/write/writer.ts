@@ -1,6 +1,6 @@
 /**
- * Writes a new database in one pass, while its entries come in order. The two meta pages come last;
- * without them the file is not a database.
+ * Writes a new database in one pass, from entries that arrive in order. The two meta pages are written last; without
+ * them the file is not a database.
  */
 import type { BucketName } from '../bucket-header.ts';
 import { BIG_ENDIAN, type ByteOrder, LITTLE_ENDIAN } from '../byte-order.ts';
@@ -10,15 +10,15 @@ import type { NewEntry, PageSink } from './sink.ts';
 import { bucketValue, type Pages, type StoredBucket, TreeWriter, writeBuckets, writeError } from './tree-writer.ts';
 
 export interface BoltWriterOptions {
-  /** A power of two from 1 KiB to 64 KiB. bbolt accepts any of them on every machine. */
+  /** A power of two from 1 KiB to 64 KiB. bbolt accepts any of them on every host. */
   readonly pageSize: number;
-  /** The byte order of the machine that will open the database; little-endian by default. */
+  /** The byte order of the host that will open the database; little-endian by default. */
   readonly order?: ByteOrder['name'] | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface BoltWriter {
-  /** Begins a bucket of any size, after the one before it has ended. @throws WardenError `failed` */
+  /** Starts a bucket of any size. The previous bucket must be finished. @throws WardenError `failed` */
   bucket(name: BucketName): BucketWriter;
   smallBucket(name: BucketName, entries: readonly NewEntry[]): Promise<void>;
   /** Resolves when the sink has all bytes. @returns the length of the database */
@@ -29,13 +29,13 @@ export interface BoltWriter {
 
 export interface BucketWriter {
   /**
-   * Adds an entry. Its key must be greater than all before. Await the result before the next call.
+   * Adds an entry. Its key must be greater than all previous keys. Await the result before the next call.
    * @param bytes hold the key at `at`, followed by the value; the caller may reuse them when this
    * returns
    * @throws WardenError `failed`
    */
   add(bytes: Buffer, at: number, keyLength: number, valueLength: number): void | Promise<void>;
-  /** As in {@link TreeWriter}. */
+  /** See {@link TreeWriter}. */
   takesLeaf(count: number, length: number): boolean;
   addLeaf(bytes: Buffer, at: number, count: number, length: number): void | Promise<void>;
   end(): Promise<void>;
@@ -54,7 +54,7 @@ export function createBoltWriter(sink: PageSink, options: BoltWriterOptions): Bo
   function begin(name: BucketName): Buffer {
     signal?.throwIfAborted();
     const key = Buffer.from(name);
-    if (open !== undefined) throw writeError(`bucket ${open} has not ended`);
+    if (open !== undefined) throw writeError(`bucket ${open} is still open`);
     if (buckets.some((each) => each.key.equals(key))) throw writeError(`bucket ${key.toString()} already exists`);
     return key;
   }
@@ -80,7 +80,7 @@ export function createBoltWriter(sink: PageSink, options: BoltWriterOptions): Bo
       buckets.push({ key, value: await bucketValue(pages, entries) });
     },
     async finish() {
-      if (open !== undefined) throw writeError(`bucket ${open} has not ended`);
+      if (open !== undefined) throw writeError(`bucket ${open} is still open`);
       const root = await writeBuckets(pages, buckets);
       signal?.throwIfAborted();
       await writeMetaPages(sink, { pageSize, root, pages: pages.next, txid: 2n }, order);

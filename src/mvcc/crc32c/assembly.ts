@@ -1,5 +1,5 @@
 /**
- * Encodes the instructions and module parts of WebAssembly that program.ts needs. Section and
+ * Encodes the WebAssembly instructions and module sections that program.ts needs. Section and
  * opcode numbers are those of the core specification, release 2.0 with relaxed SIMD (binary format,
  * modules and instructions).
  */
@@ -61,7 +61,7 @@ function text(name: string): Code {
   return [...unsigned(name.length), ...Buffer.from(name, 'latin1')];
 }
 
-/** LEB128. */
+/** Encodes an unsigned LEB128 integer. */
 function unsigned(value: number): number[] {
   return value < 0x80 ? [value] : [(value & 0x7f) | 0x80, ...unsigned(value >>> 7)];
 }
@@ -109,7 +109,7 @@ export const xorV: Code = simd(0x51);
 /** Shifts words of two bytes. V8 needs five instructions to shift single bytes, and one for this. */
 export const shiftRightWordsV: Code = simd(0x8d);
 /**
- * Takes bytes of the first operand at the indices in the second one. Processors differ for indices
+ * Selects bytes of the first operand at the indices in the second operand. CPUs differ for indices
  * above 15, which we never use.
  */
 export const lookUpV: Code = simd(0x100);

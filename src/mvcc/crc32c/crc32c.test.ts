@@ -10,13 +10,13 @@ function expected(bytes: Uint8Array): number {
   return Number.parseInt(oracle.init().update(bytes).digest(), 16);
 }
 
-/** Every byte differs from its neighbours, so that a lane that took another's byte would show. */
+/** Every byte differs from its neighbors, so that a lane that reads another lane's byte changes the result. */
 function pattern(length: number): Buffer {
   return Buffer.from(Uint8Array.from({ length }, (_, i) => (i * 167 + (i >> 8) * 31) & 0xff));
 }
 
 describe('crc32c', () => {
-  test('has the check value of the catalogue of CRC parameters', () => {
+  test('matches the check value in the catalog of CRC parameters', () => {
     expect(updateCrc32c(0, Buffer.from('123456789'))).toBe(0xe3069283);
   });
 

@@ -7,7 +7,7 @@ let add: ((state: number, bytes: Uint8Array) => number) | undefined;
 
 /**
  * Returns the CRC32C after `bytes`.
- * @param before the unsigned CRC32C of all bytes before them; 0 at the beginning
+ * @param before the unsigned CRC32C of all bytes before them; 0 at the start
  */
 export function updateCrc32c(before: number, bytes: Uint8Array): number {
   add ??= createAdder();
@@ -19,7 +19,7 @@ export function updateCrc32c(before: number, bytes: Uint8Array): number {
 }
 
 /**
- * Copies at most CAPACITY bytes into the memory of the program. The state is the CRC before the
+ * Copies at most CAPACITY bytes into the WebAssembly memory. The state is the CRC before the
  * final complement.
  */
 function createAdder(): NonNullable<typeof add> {
@@ -31,20 +31,20 @@ function createAdder(): NonNullable<typeof add> {
   };
 }
 
-/** Fits into the nearest cache. A larger one is not faster. */
+/** This fits in the L1 cache. A larger buffer is not faster. */
 const STAGE_LENGTH = 16 * 2 ** 10;
 
 export interface RunningSum {
   update(bytes: Uint8Array): void;
   /** Adds bytes whose own CRC32C is known. */
   append(crc: number, length: number): void;
-  /** Returns the unsigned CRC32C of all bytes since the last call, and begins anew. */
+  /** Returns the unsigned CRC32C of all bytes since the last call, and resets the sum. */
   digest(): number;
 }
 
 export function createRunningSum(): RunningSum {
-  // A record's key has 17 bytes, and each call of the program costs as much as a few hundred. So
-  // pieces are collected first.
+  // A record's key has 17 bytes, and each call into WebAssembly costs as much as processing a few hundred bytes, so
+  // small inputs are buffered first.
   const stage = new Uint8Array(STAGE_LENGTH);
   let staged = 0;
   let sum = 0;

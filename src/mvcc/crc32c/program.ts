@@ -74,7 +74,7 @@ const COMBINE_FUNCTION = 1;
 const BYTES_FUNCTION = 2;
 const UPDATE_FUNCTION = 3;
 
-/** A program with its own memory. Data that is already there needs no copy. */
+/** A WebAssembly instance with its own memory. Data that is already in that memory need not be copied. */
 export interface Program {
   /** The bytes from {@link DATA_AT} on are free. The memory may grow. */
   readonly memory: WebAssembly.Memory;
@@ -90,7 +90,7 @@ export function createProgram(): Program {
   return { memory, run };
 }
 
-/** The code and the initial memory, which all programs share. */
+/** The compiled module and the initial memory, which all instances share. */
 let made: { readonly module: WebAssembly.Module; readonly tables: Uint32Array } | undefined;
 
 function make(): NonNullable<typeof made> {
@@ -116,7 +116,7 @@ function fillTables(words: Uint32Array): void {
 }
 
 /**
- * (at, rounds, stride, state): sums up sixteen streams of `rounds` rows that begin `stride` bytes
+ * (at, rounds, stride, state): checksums sixteen streams of `rounds` rows that start `stride` bytes
  * apart. The first stream continues `state`.
  */
 function lanes(): WasmFunction {
@@ -176,7 +176,7 @@ function lanes(): WasmFunction {
 }
 
 /**
- * Turns rows into columns: each vector is interleaved four times with the one eight places later.
+ * Turns rows into columns: each vector is interleaved four times with the one eight positions later.
  * The result is in `rows`.
  */
 function transpose(rows: readonly number[], turned: readonly number[]): Code[] {
@@ -214,10 +214,7 @@ function combine(): WasmFunction {
   };
 }
 
-/**
- * (at, length, state): handles what is less than a round, eight bytes at a time and then one by
- * one.
- */
+/** (at, length, state): handles input shorter than a round, eight bytes at a time and then byte by byte. */
 function bytewise(): WasmFunction {
   const [at, length, state, first, second] = [0, 1, 2, 3, 4];
   const slice = (table: number): Code => code(constant(2), shiftLeft, load32(SLICES_AT + TABLE_BYTES * table));
@@ -251,7 +248,7 @@ function bytewise(): WasmFunction {
   };
 }
 
-/** (at, length, state): uses the lanes for whole rounds, and `bytewise` for the rest. */
+/** (at, length, state): uses the lanes for full rounds, and `bytewise` for the rest. */
 function update(): WasmFunction {
   const [at, length, state, rounds] = [0, 1, 2, 3];
   const taken = code(get(rounds), constant(Math.log2(ROUND)), shiftLeft);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { createRunningSum } from './crc32c.ts';
 
-/** Bit by bit, as the definition has it. */
+/** Computes the CRC bit by bit, following the definition. */
 function slowly(bytes: Buffer): number {
   let sum = 0xffffffff;
   for (const byte of bytes) {
@@ -18,7 +18,7 @@ test('returns the check value of Castagnoli, and 0 for no bytes', () => {
   expect(sum.digest()).toBe(0);
 });
 
-test('pieces of any length give the sum of the whole', () => {
+test('chunks of any length give the same sum as the complete input', () => {
   const whole = Buffer.from(Array.from({ length: 60_000 }, (_, i) => (i * 31 + (i >> 8)) & 0xff));
   const sum = createRunningSum();
   for (const lengths of [[60_000], [16_384, 16_384, 27_232], [1, 16_383, 1, 16_385, 27_230], [0, 100, 20_000, 5, 39_895]]) {

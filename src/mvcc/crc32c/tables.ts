@@ -1,5 +1,5 @@
 /**
- * CRC32C (Castagnoli, reflected polynomial 0x82F63B78) as arithmetic of polynomials over GF(2). It
+ * CRC32C (Castagnoli, reflected polynomial 0x82F63B78) as polynomial arithmetic over GF(2). It
  * is linear, so the CRC of two consecutive pieces follows from their own CRCs and the length of the
  * second one.
  */
@@ -47,7 +47,7 @@ function operatorOf(linear: (state: number) => number): Operator {
   return operator;
 }
 
-/** The effect of 2^k zero bytes, by k. */
+/** The effect of 2^k zero bytes, indexed by k. */
 const powers: Operator[] = [ONE_BYTE];
 
 /** Returns the CRC32C of two consecutive pieces. @param secondLength the length of the second one */

@@ -1,7 +1,4 @@
-/**
- * Examines a snapshot by walks over all records in the order of keys. This is slower for most
- * files, but also handles revisions beyond 2^53.
- */
+/** Scans a snapshot by walking all records in key order. This is slower for most files, but also handles revisions beyond 2^53. */
 import type { Bolt } from '../../boltdb/bolt.ts';
 import { checkContinuity } from '../continuity.ts';
 import { hashKv } from '../hash-kv.ts';

@@ -35,7 +35,7 @@ function remove(main: number, key: string): RawRecord {
   };
 }
 
-/** @returns keys that live, or the error: the same with tables in memory and in scratch files */
+/** @returns the number of live keys, or the error. Asserts that in-memory and spilled tables agree. */
 async function verdict(records: readonly RawRecord[], compacted: number): Promise<number | Error> {
   const mark = encodeRevision({ main: BigInt(compacted), sub: 0n, tombstone: false });
   const { bytes } = boltFile(
@@ -78,7 +78,7 @@ test('reads records from scratch files when they do not fit into memory', async 
   const examined = await examination.finish(inMemory(bytes), signal);
   expect(scratch.made()).toBe(1);
   expect([examined.recordCount, examined.keyCount]).toEqual([keys + half, keys]);
-  // Of two records beside each other one was changed later: each leaf below the compact revision is summed up record by record.
+  // Every other record was changed later, so each leaf below the compact revision is checksummed record by record.
   const revision = BigInt(1 + keys + half);
   expect(await examined.hashKv(compactRevision, signal)).toBe(await hashKv(sourceOf(records), { revision, compactRevision }));
   await examination.close();
@@ -88,15 +88,15 @@ test('reads records from scratch files when they do not fit into memory', async 
 describe('the changes of each key', () => {
   test.each<[string, readonly RawRecord[], number, number]>([
     [
-      'keys that changed, went and came back',
+      'keys that were changed, deleted and recreated',
       [put(2, 'a', 2, 1), put(3, 'a', 2, 2), remove(4, 'a'), put(5, 'a', 5, 1), put(6, 'b', 6, 1)],
       0,
       2,
     ],
-    ['keys that are gone', [put(2, 'a', 2, 1), remove(3, 'a'), put(4, 'b', 4, 1)], 0, 1],
-    ['a change of what a compaction left', [put(2, 'a', 2, 1), put(3, 'c', 3, 1), put(5, 'a', 2, 2)], 4, 2],
-    ['a deletion of what a compaction left', [put(3, 'a', 2, 2), put(4, 'b', 4, 1), remove(5, 'a')], 4, 1],
-    ['a tombstone that a compaction left, and the key again', [remove(4, 'a'), put(5, 'a', 5, 1)], 4, 1],
+    ['deleted keys', [put(2, 'a', 2, 1), remove(3, 'a'), put(4, 'b', 4, 1)], 0, 1],
+    ['a change to a key that survived a compaction', [put(2, 'a', 2, 1), put(3, 'c', 3, 1), put(5, 'a', 2, 2)], 4, 2],
+    ['a deletion of a key that survived a compaction', [put(3, 'a', 2, 2), put(4, 'b', 4, 1), remove(5, 'a')], 4, 1],
+    ['a tombstone that a compaction left, followed by a new creation', [remove(4, 'a'), put(5, 'a', 5, 1)], 4, 1],
     ['a tombstone that a compaction left', [put(3, 'b', 3, 1), remove(4, 'a'), put(5, 'c', 5, 1)], 4, 2],
   ])('%s', async (_, records, compacted, living) => {
     expect(await verdict(records, compacted)).toBe(living);
@@ -104,15 +104,15 @@ describe('the changes of each key', () => {
 
   test.each<[string, readonly RawRecord[], number]>([
     ['a version that is skipped', [put(2, 'a', 2, 1), put(3, 'a', 2, 3)], 0],
-    ['a key that is created while it lives', [put(2, 'a', 2, 1), put(3, 'a', 3, 1)], 0],
-    ['a key that goes on after its deletion', [put(2, 'a', 2, 1), remove(3, 'a'), put(4, 'a', 2, 3)], 0],
-    ['another creation', [put(2, 'a', 2, 1), put(3, 'b', 3, 1), put(4, 'b', 2, 2)], 0],
+    ['a creation of a live key', [put(2, 'a', 2, 1), put(3, 'a', 3, 1)], 0],
+    ['a key that continues after its deletion', [put(2, 'a', 2, 1), remove(3, 'a'), put(4, 'a', 2, 3)], 0],
+    ['a different create revision', [put(2, 'a', 2, 1), put(3, 'b', 3, 1), put(4, 'b', 2, 2)], 0],
     ['a key deleted twice', [put(2, 'a', 2, 1), remove(3, 'a'), remove(4, 'a')], 0],
-    ['another creation than a compaction left', [put(2, 'a', 2, 1), put(5, 'a', 3, 2)], 4],
-    ['a key that a compaction removed although it lived', [put(5, 'a', 2, 3)], 4],
+    ['a create revision that differs from the compacted record', [put(2, 'a', 2, 1), put(5, 'a', 3, 2)], 4],
+    ['a live key that a compaction removed', [put(5, 'a', 2, 3)], 4],
     ['the deletion of a key that a compaction removed', [remove(5, 'a')], 4],
     ['the deletion of a key that was deleted before the compaction', [remove(4, 'a'), remove(5, 'a')], 4],
-  ])('%s is found', async (_, records, compacted) => {
+  ])('%s is detected', async (_, records, compacted) => {
     expect(await verdict(records, compacted)).toMatchObject({ code: 'history-broken' });
   });
 });

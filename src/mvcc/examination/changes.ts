@@ -1,7 +1,7 @@
 /**
- * Finds the records that are the last change of an existing key, and checks that the changes above
- * the compact revision follow from each other. Only keys that changed after the last finished
- * compaction are remembered, because it leaves at most one record of each key.
+ * Finds the records that are the last change of a live key, and checks that the changes above the compact revision are
+ * continuous. Only keys that changed after the last finished compaction are tracked, because a compaction leaves at
+ * most one record per key.
  */
 import { createKeyFold, type KeyFold } from '../key-fold.ts';
 import type { Scratch } from '../scratch.ts';
@@ -9,10 +9,7 @@ import { RECORD, TOMBSTONE_BIT } from './leaf.ts';
 import type { OrderedLeaves } from './leaves.ts';
 import { type PassInput, passRecords } from './record-pass.ts';
 
-/**
- * Larger tables of keys go to scratch files. This holds 390 000 keys that changed since the last
- * compaction.
- */
+/** Larger key tables spill to scratch files. This size holds 390,000 keys that changed since the last compaction. */
 export const FOLD_BYTES = 16 * 2 ** 20;
 
 /**
@@ -46,12 +43,12 @@ export interface ChangesInput extends OrderedLeaves, PassInput {
   /** An upper limit for the keys that changed above the floor. */
   readonly keys: number;
   readonly foldBytes?: number | undefined;
-  /** As in `ExaminationOptions`. */
+  /** See {@link ExaminationOptions}. */
   readonly rest?: (() => Promise<void>) | undefined;
 }
 
 export interface Living {
-  /** Whether a record is the last change of an existing key. */
+  /** Whether a record is the last change of a live key. */
   survives(record: number): boolean;
   readonly living: number;
 }
@@ -77,7 +74,7 @@ export class LivingSet implements Living {
 }
 
 export interface Changes extends Living {
-  /** A change does not follow from those before it. continuity.ts finds out which one, and why. */
+  /** True if the history is not continuous. continuity.ts determines which change is wrong, and why. */
   readonly broken: boolean;
 }
 
@@ -86,8 +83,8 @@ export async function foldChanges(input: ChangesInput): Promise<Changes> {
   const survivors = new LivingSet(records.count);
   let broken = false;
 
-  // A row: the record counted from 1, negative at or below the floor; twice its version, plus one
-  // if it must follow the record before it; its creation.
+  // A row contains: the record number counted from 1, negative at or below the floor; twice its version, plus one if it
+  // must follow the previous record; its create revision.
   const fold = createKeyFold(
     {
       columns: COLUMNS,
@@ -163,7 +160,7 @@ export async function foldChanges(input: ChangesInput): Promise<Changes> {
   return { survives: (record) => survivors.survives(record), living: survivors.living, broken };
 }
 
-/** Leaves are numbered in the order of the file. */
+/** Leaves are numbered in file order. */
 function inFileOrder(order: Uint32Array, count: number): Uint32Array {
   const among = new Uint8Array(count);
   for (const leaf of order) among[leaf] = 1;
@@ -189,10 +186,7 @@ function pushRecord(
   fold.push(words[at + RECORD.high]! | 0, words[at + RECORD.low]! | 0, above ? record + 1 : -record - 1, twice, words[at + RECORD.created]);
 }
 
-/**
- * Whether a change may follow another one of the same key. Only the lowest 32 bits of versions and
- * creations are stored.
- */
+/** Whether a change may follow another change of the same key. Only the low 32 bits of versions and create revisions are stored. */
 function follows(version: number, created: number, before: number, createdBefore: number): boolean {
   if (version === DELETED) return before !== DELETED;
   if (version === 1) return before === DELETED;

@@ -35,7 +35,7 @@ function fileOf(history: ModelHistory, random: Random, layout: Layout = {}): Ret
   return scatter(boltFile({ key: entries, meta: metaOf(history), alarm: [] }, { fanout: 4, inlineBytes: 0, ...options }), random, free);
 }
 
-/** @param pieces lengths of what `write` gets, in turn */
+/** @param pieces the lengths of the chunks passed to `write`, in rotation */
 async function examine(
   bytes: Buffer,
   options: Partial<ExaminationOptions> & { readonly pieces?: readonly number[]; readonly file?: RandomAccess } = {},
@@ -51,7 +51,7 @@ async function examine(
   return await examination.finish(file, signal);
 }
 
-/** Where the elements of a page of a tree end; its pages are of 1 KiB, and no run is longer. */
+/** Returns the offset at which the elements of a branch or leaf page end. Assumes 1 KiB pages without overflow. */
 function usedOf(bytes: Buffer, page: number): number {
   const at = page * 1024;
   let end = 16;
@@ -76,7 +76,7 @@ function isRecords(bytes: Buffer, page: number): boolean {
   );
 }
 
-/** Everything but the pages that a pass must read again. */
+/** Wraps a file and records the offset of every read. */
 function watched(bytes: Buffer): { readonly file: RandomAccess; readonly offsets: number[] } {
   const inner = inMemory(bytes);
   const offsets: number[] = [];
@@ -92,8 +92,8 @@ function watched(bytes: Buffer): { readonly file: RandomAccess; readonly offsets
   };
 }
 
-describe.each(['none', 'finished', 'unfinished'] as const)('an examination, compaction: %s', (compaction) => {
-  test('property: counts and hashes are right for any order of pages and pieces of any length', async () => {
+describe.each(['none', 'finished', 'unfinished'] as const)('an integrity scan, compaction: %s', (compaction) => {
+  test('property: counts and hashes are correct for any page order and any chunk length', async () => {
     const random = seeded(compaction.length);
     for (let round = 0; round < 8; round += 1) {
       const history = randomHistory({ random, steps: 3 + random.below(60), keys: 1 + random.below(12), compaction });
@@ -118,7 +118,7 @@ describe.each(['none', 'finished', 'unfinished'] as const)('an examination, comp
   });
 });
 
-describe('an examination', () => {
+describe('an integrity scan', () => {
   const random = seeded(77);
   const history = randomHistory({ random, steps: 150, keys: 12, compaction: 'finished' });
   const { bytes } = fileOf(history, random);
@@ -129,7 +129,8 @@ describe('an examination', () => {
     await examine(whole.bytes, { file });
     const leaves = whole.live.filter((page) => whole.bytes.readUInt16LE(page * 1024 + 8) === 2).length;
     expect(leaves).toBeGreaterThan(30);
-    // The metas, the tree of buckets with what lies in it, the last leaf for the head, the one with the compact revision inside.
+    // Expected reads: the meta pages, the root bucket with its inline buckets, the last leaf for the head, and the leaf
+    // that contains the compact revision.
     expect(new Set(offsets.map((offset) => Math.floor(offset / 1024))).size).toBeLessThan(12);
   });
 
@@ -146,7 +147,7 @@ describe('an examination', () => {
     expect(examined.keyCount).toBe(expected.keyCount);
   });
 
-  test('gives the same result when it saw only the end of the bytes, or none', async () => {
+  test('gives the same result when only part of the bytes, or none, were streamed', async () => {
     const expected = await examine(bytes);
     for (const seen of [Buffer.alloc(0), bytes.subarray(0, 3000), bytes.subarray(10 * 1024)]) {
       const examined = await examine(seen, { file: inMemory(bytes) });
@@ -156,14 +157,15 @@ describe('an examination', () => {
     }
   });
 
-  test('uses the pages of the file when other bytes had passed by', async () => {
+  test('uses the pages of the file when different bytes were streamed', async () => {
     const other = fileOf(randomHistory({ random, steps: 150, keys: 12, compaction: 'finished' }), seeded(3)).bytes;
     const examined = await examine(other, { file: inMemory(bytes) }).catch((error: unknown) => error);
-    // The pass and the file are of one snapshot by contract; of two, it must still end with figures or an error of ours.
+    // By contract, the stream and the file are the same snapshot. If they differ, the scan must still return a result
+    // or throw a WardenError.
     expect(examined instanceof WardenError || typeof (examined as Examined).keyCount === 'number').toBe(true);
   });
 
-  test('includes values that are longer than a page, also in very long runs', async () => {
+  test('includes values that are longer than a page, including in very long runs', async () => {
     const big = randomHistory({ random, steps: 3, keys: 1 });
     const { key } = big.records.at(-1)!;
     const main = key.readBigInt64BE(0) + 1n;
@@ -199,16 +201,16 @@ describe('an examination', () => {
     );
   });
 
-  test('counts the mark of a raised revision as one more key', async () => {
+  test('counts the marker of a revision bump as one more key', async () => {
     const mark = { key: encodeRevision({ main: 1000n, sub: 0n, tombstone: false }), value: Buffer.alloc(0) };
     const records = [...history.records, mark];
-    // A restore schedules the compaction that is to remove what it raised.
+    // A restore that bumps the revision schedules a compaction at the new revision.
     const meta = [...metaOf(history).filter(([name]) => name === 'finishedCompactRev'), ['scheduledCompactRev', mark.key] as const];
     const file = boltFile({ key: records.map((each) => [each.key, each.value] as const), meta }, { inlineBytes: 0 });
     const examined = await examine(file.bytes);
     expect(examined.keyCount).toBe(stateAt(history.changes, history.revision).size + 1);
     expect(await examined.hashKv(1000n, signal)).toBe(naiveHashKv(records, 1000n, 1000n));
-    // Above the compact revision such a record is none that etcd writes.
+    // etcd never writes such a record above the compact revision.
     const alone = boltFile({ key: records.map((each) => [each.key, each.value] as const), meta: metaOf(history) }, { inlineBytes: 0 });
     await expect(examine(alone.bytes)).rejects.toMatchObject({ code: 'history-broken' });
   });
@@ -218,14 +220,14 @@ describe('damage', () => {
   const random = seeded(5);
   const history = randomHistory({ random, steps: 120, keys: 8, compaction: 'finished' });
   const { bytes, live } = fileOf(history, random);
-  /** Of all records: those that do not count any more may be damaged without changing the hash of a cluster that compacted. */
+  /** This hash covers all records, because damage to a superseded record does not change the hash of a compacted cluster. */
   const sound = naiveHashKv(history.records, history.revision, -1n);
 
-  test('fuzz: a flipped bit in a used page is found, or changes the hash', async () => {
+  test('fuzz: a flipped bit in a used page is detected, or changes the hash', async () => {
     for (let round = 0; round < 100; round += 1) {
       const damaged = Buffer.from(bytes);
       const page = live[random.below(live.length)]!;
-      // Of what is used of the page: the rest means nothing.
+      // Stay within the used part of the page; the rest is ignored.
       const offset = random.below(Math.min(1024, usedOf(bytes, page)));
       damaged[page * 1024 + offset]! ^= 1 << random.below(8);
       const outcome = await examine(damaged)
@@ -237,7 +239,7 @@ describe('damage', () => {
     }
   });
 
-  test('fuzz: truncated, mixed and scrambled files give a documented error or figures', async () => {
+  test('fuzz: truncated, mixed and scrambled files give a documented error or a result', async () => {
     for (let round = 0; round < 40; round += 1) {
       const damaged = Buffer.from(bytes);
       const [from, to, length] = [random.below(bytes.length), random.below(bytes.length), random.below(3000)];
@@ -251,7 +253,7 @@ describe('damage', () => {
     }
   });
 
-  test('pages that all declare the whole file cost no more than a few passes', async () => {
+  test('pages that all declare the entire file cost no more than a few passes', async () => {
     const pageSize = 4096;
     const pages = 1500;
     const hostile = Buffer.alloc(pages * pageSize);

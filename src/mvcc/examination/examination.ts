@@ -1,7 +1,4 @@
-/**
- * Proves a snapshot: the pass in file order (scan.ts), then the tree, then the changes of each key.
- * types.ts has the contract.
- */
+/** The integrity scan of a snapshot: a pass in file order, then the tree, then the changes of each key. types.ts defines the contract. */
 import { type Bolt, openBolt } from '../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { checkContinuity } from '../continuity.ts';
@@ -22,19 +19,18 @@ import { leavesInOrder, withBranches } from './tree.ts';
 import type { Examination, Examined } from './types.ts';
 
 /**
- * A store that is never compacted has all its records in its history. With more of them than this,
- * nothing checks that the changes of each key follow from each other. The number of keys then
- * follows from creations and deletions.
+ * In a store that is never compacted, all records are history. Above this many records, the per-key continuity check is
+ * skipped, and the key count is derived from creations and deletions.
  */
 const EAGER_RECORDS = 2 ** 20;
 
 export interface ExaminationOptions {
   readonly scratch: Scratch;
-  /** Seeds the digests of keys: 32 bits, best random. */
+  /** The 32-bit seed for key digests, ideally random. */
   readonly seed?: number | undefined;
-  /** Called now and then during a long walk, to free the memory of dead objects. */
+  /** Called periodically during a long walk, to trigger garbage collection. */
   readonly freeMemory?: (() => void) | undefined;
-  /** Awaited every few milliseconds of `finish`, so that other work of the process goes on. */
+  /** Awaited every few milliseconds during `finish`, so that the process can do other work. */
   readonly rest?: (() => Promise<void>) | undefined;
   /**
    * For tests: a smaller limit for records in memory, for EAGER_RECORDS, and for the tables of
@@ -94,10 +90,10 @@ async function finish(file: RandomAccess, scan: Scan, reader: LeafReader, option
   }
   function survivorsOnce(inner: AbortSignal): Promise<Living> {
     survivors ??= findLiving({ ...input, signal: inner });
-    survivors.catch(() => (survivors = undefined)); // an aborted call may be repeated
+    survivors.catch(() => (survivors = undefined)); // an aborted call may be retried
     return survivors;
   }
-  // Other leaves were not read in file order, so their places are unknown.
+  // Any later leaves were not read in file order, so their locations are unknown.
   const inPlace = layout?.littleEndian === true && order.every((leaf) => leaf < seen);
   return {
     head,
@@ -126,10 +122,7 @@ async function finish(file: RandomAccess, scan: Scan, reader: LeafReader, option
   };
 }
 
-/**
- * Walks over all records to find the fault. Without one, two keys share a digest, and the figures
- * of the walk count.
- */
+/** Walks all records to locate the problem. If there is none, two keys share a digest, and the result of the walk is used. */
 async function getSecondOpinion(db: Bolt, head: Head, options: FinishOptions): Promise<Examined> {
   await checkContinuity(await recordsOf(db, options.signal), head.compactRevision, options);
   return await examineByWalk(db, head, { ...options, seed: options.seed ^ 0x5bd1e995 });
@@ -160,7 +153,7 @@ async function isGapless(db: Bolt, leaves: Leaves, order: Uint32Array, compactRe
         if (main === lastMain) break;
       }
     }
-    // Two statements, because a destructuring creates an array for each leaf.
+    // Two statements, because destructuring would create an array for each leaf.
     main = lastMain;
     sub = leaves.lastSub(leaf);
   }
@@ -169,9 +162,9 @@ async function isGapless(db: Bolt, leaves: Leaves, order: Uint32Array, compactRe
 
 interface Totals {
   readonly recordCount: number;
-  /** Records of leaves that reach above the floor. */
+  /** The number of records in leaves that reach above the floor. */
   readonly inHistory: number;
-  /** Creations minus deletions, which is only right without records at or below the floor. */
+  /** Creations minus deletions, which is correct only if there are no records at or below the floor. */
   readonly keyCount: number;
   readonly kubernetes: boolean;
   readonly sealed: boolean;

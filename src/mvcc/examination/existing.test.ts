@@ -8,7 +8,7 @@ import { visitExisting } from './existing.ts';
 
 const { signal } = new AbortController();
 
-test.each([1, 2, 3, 4, 5, 6])('each existing key is passed once, with its last value, in the order of changes (seed %i)', async (seed) => {
+test.each([1, 2, 3, 4, 5, 6])('each live key is visited once, with its last value, in the order of changes (seed %i)', async (seed) => {
   const history = randomHistory({ random: seeded(seed), steps: 80 });
   const entries = history.records.map(({ key, value }) => [key, value] as const);
   const file = inMemory(boltFile({ key: entries, meta: [], alarm: [] }, { fanout: 4, inlineBytes: 0 }).bytes);
@@ -18,7 +18,7 @@ test.each([1, 2, 3, 4, 5, 6])('each existing key is passed once, with its last v
   expect(examined.readLeaves).toBeDefined();
   const state = stateAt(history.changes, examined.head.revision);
   const expected = new Map([...state.values()].map(({ record }) => [String(record!.key), String(record!.value)]));
-  // The second one walks down the tree.
+  // The second source has no `readLeaves`, which forces a tree walk.
   for (const source of [examined, { head: examined.head }]) {
     const seen: [string, string][] = [];
     const read = async (offset: number, length: number): Promise<Buffer> => Buffer.from(await file.read(offset, length));

@@ -1,4 +1,4 @@
-/** Passes over the keys that exist at the newest revision of an examined snapshot. */
+/** Iterates over the live keys at the newest revision of a scanned snapshot. */
 import type { Bolt } from '../../boltdb/bolt.ts';
 import { ELEMENT_LENGTH, HEADER_LENGTH } from '../../boltdb/page.ts';
 import { keyOf, valueOf } from '../key-value.ts';
@@ -10,15 +10,15 @@ import type { Examined, LeafGroup } from './types.ts';
 export interface ExistingOptions {
   /** Returns exactly these bytes of the file in a new buffer. */
   readonly read: (offset: number, length: number) => Promise<Buffer>;
-  /** Called when a buffer of `read` is no longer needed. */
+  /** Called when a buffer from `read` is no longer needed. */
   readonly done: (bytes: Buffer) => void;
   readonly scratch: Scratch;
   readonly signal: AbortSignal;
 }
 
 /**
- * @param visit gets each key with its value, those that were changed first before the others. They are views, which are valid until it returns
- * @throws WardenError errors of the file and of scratch
+ * @param visit receives each key and value, ordered by last change. Both are views that are valid until it returns.
+ * @throws WardenError errors from the file and from scratch files
  */
 export async function visitExisting(
   examined: Pick<Examined, 'head' | 'readLeaves'>,

@@ -36,8 +36,7 @@ export async function sumLeaves({ leaves, records, order, compacted, survivors, 
       const at = (from + i) * RECORD_WORDS;
       const crc = words[at + RECORD.crc]!;
       const length = words[at + RECORD.length]!;
-      // `crc` covers the leaf from its beginning. Combining it with the one before leaves that of
-      // the record alone.
+      // `crc` is cumulative from the start of the leaf. Combining it with the previous value yields the CRC of this record alone.
       if (counts(words, at, first + i, compacted, survivors)) sum = combineCrc32c(sum, combineCrc32c(before, crc, length), length);
       before = crc;
     }

@@ -1,12 +1,12 @@
 /**
- * Checks and sums up one leaf of bucket `key`. It allocates nothing, because it sees every record
- * of a database, twice per backup.
+ * Checks and summarizes one leaf of bucket `key`. This allocates nothing, because it processes every record of a
+ * database, twice per backup.
  */
 import { BUCKET_FLAG, ELEMENT_LENGTH, HEADER_LENGTH, LEAF } from '../../boltdb/page.ts';
 import { digestBytes } from '../digest.ts';
 import { isKubernetesKey, isSealed } from '../kubernetes.ts';
 
-/** What is stored of each record, as 32-bit words. */
+/** The fields stored for each record, as 32-bit words. */
 export const RECORD = {
   high: 0,
   low: 1,
@@ -16,7 +16,7 @@ export const RECORD = {
   /** The main revision. The highest bit of `mainHigh` marks a tombstone. */
   mainHigh: 4,
   mainLow: 5,
-  /** The lowest 32 bits. */
+  /** Only the low 32 bits of `version` and `created` are stored. */
   version: 6,
   created: 7,
 } as const;
@@ -29,7 +29,7 @@ export const TOMBSTONE_BIT = 0x80000000;
  */
 export const MAIN_HIGH_LIMIT = 0x200000;
 
-/** The place of a page: in the memory of the CRC program, or in a buffer. */
+/** The location of a page: in the CRC32C WebAssembly memory, or in a buffer. */
 export interface Place {
   readonly bytes: Uint8Array;
   readonly view: DataView;
@@ -37,7 +37,7 @@ export interface Place {
   /** The end of its run. */
   readonly end: number;
   readonly littleEndian: boolean;
-  /** Returns the CRC32C after more bytes, which begin at `at`. */
+  /** Returns the CRC32C after more bytes, which start at `at`. */
   readonly crc: (at: number, length: number, before: number) => number;
 }
 
@@ -63,7 +63,7 @@ export class LeafReader {
   length = 0;
   /** {@link RECORD_WORDS} per record. */
   records = new Uint32Array(64 * RECORD_WORDS);
-  /** The fault, when `read` returned false. */
+  /** The problem, if `read` returned false. */
   problem = '';
   readonly #seed: number;
   readonly #digest = new Uint32Array(2);
@@ -95,7 +95,7 @@ export class LeafReader {
     this.sealed = false;
     if (view.getUint16(start + 8, littleEndian) !== LEAF) return this.#fail(0, 'it is not a leaf');
     let expected = start + HEADER_LENGTH + count * ELEMENT_LENGTH;
-    if (count === 0 || expected > end) return this.#fail(0, 'its table of elements does not fit');
+    if (count === 0 || expected > end) return this.#fail(0, 'its element table does not fit');
     if (this.records.length < count * RECORD_WORDS) this.records = new Uint32Array(count * RECORD_WORDS * 2);
     for (let i = 0; i < count; i += 1) {
       const at = start + HEADER_LENGTH + i * ELEMENT_LENGTH;
@@ -154,11 +154,11 @@ export class LeafReader {
     return true;
   }
 
-  /** The same checks as `recordProblem` of continuity.ts. */
+  /** The same checks as `recordProblem` in continuity.ts. */
   #plausible(i: number, main: number, tombstone: boolean): boolean {
     if (this.#keyEnd === this.#keyAt) return this.#fail(i, 'it has no key');
     if (tombstone) return (this.#fields & ~2) === 0 || this.#fail(i, 'it is a deletion, but has more than a key');
-    if (this.#modified !== main) return this.#fail(i, `its value gives revision ${this.#modified}, its key ${main}`);
+    if (this.#modified !== main) return this.#fail(i, `its value has mod revision ${this.#modified}, but its key has revision ${main}`);
     const fits = this.#created >= 1 && this.#created <= main && this.#version >= 1 && (this.#version === 1) === (this.#created === main);
     return (
       fits ||
@@ -181,13 +181,13 @@ export class LeafReader {
       const wire = tag < 0x80 ? tag & 7 : tag % 8;
       if (field < 1) return this.#fail(i, 'its value is not a KeyValue');
       if (field <= 6) {
-        if ((fields & (1 << field)) !== 0) return this.#fail(i, `its value holds field ${field} twice`);
+        if ((fields & (1 << field)) !== 0) return this.#fail(i, `its value contains field ${field} twice`);
         fields |= 1 << field;
         if (wire !== (field === 1 || field === 5 ? 2 : 0)) return this.#fail(i, `field ${field} of its value has wire type ${wire}`);
       }
       if (wire === 0) {
         const number = this.#varint(bytes, end);
-        if (number < 0) return this.#fail(i, 'its value ends inside a number');
+        if (number < 0) return this.#fail(i, 'its value ends inside a varint');
         if (field === 2) this.#created = number;
         else if (field === 3) this.#modified = number;
         else if (field === 4) this.#version = number;

@@ -1,7 +1,4 @@
-/**
- * The sums of all leaves in typed arrays: about 50 bytes per leaf, or 13 MiB per GiB of small
- * records.
- */
+/** The summaries of all leaves, in typed arrays: about 50 bytes per leaf, or 13 MiB per GiB of small records. */
 import type { LeafReader } from './leaf.ts';
 
 const CHUNK_BITS = 12;
@@ -20,14 +17,14 @@ interface Chunk {
   readonly words: Uint32Array;
 }
 
-/** The places in `words`. */
+/** The offset of each field in `words`. */
 const WORD = { page: 0, pages: 1, counts: 2, creations: 3, firstSub: 4, lastSub: 5, crc: 6, length: 7, record: 8, flags: 9 } as const;
 const WORDS = 10;
 
 /** The leaves of bucket `key`. */
 export interface OrderedLeaves {
   readonly leaves: Leaves;
-  /** Their numbers in the order of keys. */
+  /** The leaf numbers in key order. */
   readonly order: Uint32Array;
 }
 

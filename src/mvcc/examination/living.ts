@@ -1,6 +1,6 @@
 /**
- * Finds the records that are the last change of an existing key, like changes.ts, but does not check that the changes
- * follow from each other. Only keys that were changed or deleted after their creation are remembered.
+ * Finds the records that are the last change of a live key, like changes.ts, but without the continuity check. Only
+ * keys that were changed or deleted after their creation are tracked.
  */
 import { createKeyFold } from '../key-fold.ts';
 import { type ChangesInput, FOLD_BYTES, type Living, LivingSet } from './changes.ts';
@@ -10,12 +10,12 @@ import { passRecords } from './record-pass.ts';
 const NOTE = 0;
 const ASK = 1;
 
-/** Only for a database that was never compacted. */
+/** Use this only for a database that was never compacted. */
 export async function findLiving(input: Omit<ChangesInput, 'floor' | 'compactRevision' | 'keys'>): Promise<Living> {
   const { leaves, records, order } = input;
   const survivors = new LivingSet(records.count);
 
-  // Per key: the place in the history of its last record that is not a creation.
+  // Per key: the position in the history of its last record that is not a creation.
   const fold = createKeyFold(
     {
       columns: 1,

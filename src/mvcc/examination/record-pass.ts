@@ -1,4 +1,4 @@
-/** Passes what is stored of the records of some leaves (leaf.ts, `RECORD`). */
+/** Iterates over the stored record fields (`RECORD`) of selected leaves. */
 import { RECORD_WORDS } from './leaf.ts';
 import type { Leaves } from './leaves.ts';
 import type { Records } from './records.ts';
@@ -13,8 +13,8 @@ export interface PassInput {
 }
 
 /**
- * @param visit gets the words of a record, its place in them, and its number
- * @param settle may write to scratch files what `visit` has collected
+ * @param visit receives an array of words, the record's offset in that array, and the record's number
+ * @param settle may spill what `visit` has collected to scratch files
  */
 export async function passRecords(
   { leaves, records, signal }: PassInput,
@@ -30,7 +30,7 @@ export async function passRecords(
     const first = leaves.record(leaf);
     const end = first + leaves.size(leaf);
     for (let record = first; record < end;) {
-      // Asking for the chunk of each leaf would take longer than its records.
+      // Looking up the chunk for each leaf would take longer than processing its records.
       if (record < chunk.first || record >= chunk.first + chunk.words.length / RECORD_WORDS)
         chunk = records.held(record) ?? (await records.chunkAt(record));
       const last = Math.min(end, chunk.first + chunk.words.length / RECORD_WORDS);

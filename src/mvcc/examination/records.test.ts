@@ -4,7 +4,7 @@ import { seeded } from '../../../test/support/random.ts';
 import { RECORD_WORDS } from './leaf.ts';
 import { Records } from './records.ts';
 
-test('reads any records from the scratch file that do not fit into memory', async () => {
+test('reads records that do not fit in memory from the scratch file', async () => {
   const scratch = memoryScratch();
   const records = new Records(scratch, 0);
   const random = seeded(4);

@@ -1,6 +1,6 @@
 /**
- * Stores a few words per record in the order of the file. All but the first go to a scratch file,
- * because millions would need too much memory. Reading begins after all writing.
+ * Stores a few words per record, in file order. All but the first records go to a scratch file, because millions would
+ * need too much memory. Reading starts only after all writing is done.
  */
 import { asError } from '../../errors.ts';
 import type { Scratch, ScratchFile } from '../scratch.ts';
@@ -10,14 +10,14 @@ import { RECORD_WORDS } from './leaf.ts';
 const CHUNK_RECORDS = 8192;
 const CHUNK_WORDS = CHUNK_RECORDS * RECORD_WORDS;
 const CHUNK_BYTES = CHUNK_WORDS * 4;
-/** 65 536 records. More in memory would gain little: the file stays in the page cache. */
+/** This holds 65,536 records. Keeping more in memory would gain little, because the file stays in the page cache. */
 const HELD_BYTES = 2 * 2 ** 20;
 /**
- * Chunks of the file that stay in memory after a read: 4 MiB. The order of keys follows the file
- * for long stretches, and returns to others.
+ * The number of chunks that are cached after a read: 4 MiB. Key order follows file order for long stretches, but
+ * returns to earlier chunks.
  */
 const CACHED_CHUNKS = 16;
-/** For fewer records than this, not the whole chunk is read. */
+/** Up to this many records are read directly, without reading the entire chunk. */
 const FEW_RECORDS = 256;
 
 export class Records {
@@ -55,13 +55,13 @@ export class Records {
     this.count += count;
   }
 
-  /** Await this before reading. @throws WardenError of the scratch file */
+  /** Await this before reading. @throws WardenError from the scratch file */
   async settle(): Promise<void> {
     await this.#writing;
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  /** As `chunkAt`, but undefined when the chunk is not in memory. */
+  /** Like `chunkAt`, but returns undefined when the chunk is not in memory. */
   held(record: number): { readonly words: Uint32Array; readonly first: number } | undefined {
     const index = Math.floor(record / CHUNK_RECORDS);
     if (this.#view?.first === index * CHUNK_RECORDS) return this.#view;
@@ -154,7 +154,7 @@ export class Records {
   }
 }
 
-/** The buffer may begin at an offset that is not a multiple of four. */
+/** The buffer may start at an offset that is not a multiple of four. */
 function wordsIn(bytes: Buffer): Uint32Array {
   if (bytes.byteOffset % 4 === 0) return new Uint32Array(bytes.buffer, bytes.byteOffset, bytes.length / 4);
   return new Uint32Array(Uint8Array.from(bytes).buffer);

@@ -1,7 +1,4 @@
-/**
- * Reads the records again in the order of keys: in a few large reads, because the places of the
- * leaves are known.
- */
+/** Re-reads the records in key order. The leaf locations are known, so a few large reads are enough. */
 import type { Living } from './changes.ts';
 import type { OrderedLeaves } from './leaves.ts';
 import type { LeafGroup } from './types.ts';

@@ -1,7 +1,6 @@
 /**
- * The pass in file order. It examines every page whose header looks like that of a tree, which free
- * pages may do too. So nothing counts before the tree has been walked, and overlapping runs are all
- * examined.
+ * The pass in file order. It scans every page whose header looks like a branch or leaf, which may include free pages.
+ * Its results are therefore provisional until the tree has been walked, and overlapping runs are all scanned.
  */
 import { BRANCH, ELEMENT_LENGTH, HEADER_LENGTH, LEAF } from '../../boltdb/page.ts';
 import { parseMeta } from '../../boltdb/meta.ts';
@@ -14,16 +13,13 @@ const META_AT = HEADER_LENGTH;
 const META_LENGTH = 64;
 const WASM_PAGE = 2 ** 16;
 
-/** Bytes per step, which is a frame of the archive. */
+/** The number of bytes per step, which equals one archive frame. */
 const STEP = 2 ** 20;
 
 /** Longer runs are read again later. Four values of etcd's largest request (1.5 MiB) fit. */
 const MAX_RUN = 8 * 2 ** 20;
 
-/**
- * Branches that stay in memory: those of 8 GiB with values of 10 KiB, or of 3 GiB with small
- * values.
- */
+/** The memory limit for cached branches. It is enough for an 8 GiB database with 10 KiB values, or 3 GiB with small values. */
 const BRANCH_BYTES = 8 * 2 ** 20;
 const SHELF_BYTES = 2 ** 18;
 
@@ -32,28 +28,25 @@ export class Scan {
   readonly records: Records;
   /** The used bytes of branches, by page. */
   readonly branches = new Map<number, Uint8Array>();
-  /** From the first meta page. Without a valid one, nothing is examined. */
+  /** The layout from the first meta page. If that page is invalid, nothing is scanned. */
   layout: { readonly pageSize: number; readonly littleEndian: boolean; readonly pages: number } | undefined;
-  /** The number of leaves that this pass has summed up. They come first in `leaves`. */
+  /** The number of leaves that this pass has summarized. They come first in `leaves`. */
   seen = 0;
   readonly #reader: LeafReader;
   #program: Program | undefined = createProgram();
   #memory = new Uint8Array(this.#program!.memory.buffer);
   #view = new DataView(this.#memory.buffer);
-  /** One object for all leaves. */
+  /** This object is reused for all leaves. */
   readonly #place: { -readonly [Name in keyof Place]: Place[Name] };
-  /** Bytes in memory that are not examined yet, and their offset in the file. */
+  /** The number of buffered bytes that have not been scanned yet, and their offset in the file. */
   #held = 0;
   #heldFrom = 0;
   #next = 0;
   #branchBytes = 0;
-  /**
-   * Memory for branches. With a buffer for each, V8 would collect garbage because of so much
-   * external memory.
-   */
+  /** A slab for branches. With one buffer per branch, the amount of external memory would trigger V8's garbage collector. */
   #shelf = new Uint8Array(0);
   #shelfUsed = 0;
-  /** How many more bytes may be summed up. Overlapping runs could otherwise take quadratic time. */
+  /** How many more bytes may be checksummed. Overlapping runs could otherwise take quadratic time. */
   #budget = 2 * MAX_RUN;
 
   constructor(records: Records, reader: LeafReader) {
@@ -104,7 +97,7 @@ export class Scan {
     return true;
   }
 
-  /** Examines pages as long as their whole runs are in memory. */
+  /** Scans pages as long as their complete runs are in memory. */
   #look(): void {
     const { pageSize, littleEndian, pages } = this.layout!;
     const view = this.#view;

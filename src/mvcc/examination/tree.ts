@@ -1,7 +1,4 @@
-/**
- * Puts the leaves into the order of keys. It walks the branches, and does not read the leaves again
- * that the pass has summed up.
- */
+/** Puts the leaves in key order. This walks the branches, and does not re-read leaves that the file-order pass has summarized. */
 import type { Bolt } from '../../boltdb/bolt.ts';
 import { check } from '../../boltdb/check.ts';
 import { type Children, ELEMENT_LENGTH, HEADER_LENGTH, type Page } from '../../boltdb/page.ts';
@@ -13,15 +10,12 @@ import { type LeafReader, MAIN_HIGH_LIMIT, word } from './leaf.ts';
 import type { Leaves } from './leaves.ts';
 import type { Scan } from './scan.ts';
 
-/**
- * The walk leaves about 100 bytes of dead objects per leaf, and V8 takes half of them for
- * long-lived.
- */
+/** The walk creates about 100 bytes of garbage per leaf, and V8 treats half of it as long-lived. */
 const LEAVES_BETWEEN = 2 ** 17;
 
 /**
- * Checks the whole structure, and the records of leaves that the pass did not sum up.
- * @returns the leaves of bucket `key` in the order of keys, as numbers in `scan.leaves`
+ * Checks the entire structure, and the records of leaves that the file-order pass did not summarize.
+ * @returns the leaves of bucket `key` in key order, as numbers in `scan.leaves`
  * @throws WardenError `bolt-damaged`, `not-etcd`
  */
 export async function leavesInOrder(
@@ -59,7 +53,7 @@ export async function leavesInOrder(
 
   function visitor(claims: Claims): TreeVisitor {
     return {
-      // If anything is wrong, the walk reads the leaf and reports the fault.
+      // If anything is wrong, the walk reads the leaf and reports the problem.
       knows(branch, i, upper, path) {
         if (path.length !== 1 || path[0] !== 'key') return false;
         const id = branch.ids[i]!;
@@ -94,8 +88,8 @@ export async function leavesInOrder(
 }
 
 /**
- * Compare the first or last key of a leaf with a key of a branch. They return false when that key
- * is not a revision below 2^53. They create no objects, because they are called for each leaf.
+ * `isAtLeast` and `isBelow` compare the first or last key of a leaf with a branch key. They return false if the branch
+ * key is not a revision below 2^53. They create no objects, because they are called for each leaf.
  */
 function isAtLeast(leaves: Leaves, leaf: number, key: Buffer, at: number, end: number): boolean {
   return (
@@ -121,8 +115,8 @@ function compareToKey(main: number, sub: number, tombstone: boolean, key: Buffer
 const BRANCHES_BETWEEN_RESTS = 16;
 
 /**
- * Reads branches from memory if the pass has kept them. In a file with many changes, each one may
- * be in another frame.
+ * Reads branches from memory if the file-order pass has cached them. In a file with many changes, each branch may be in
+ * a different frame.
  */
 export function withBranches(file: RandomAccess, scan: Scan, rest?: () => Promise<void>): RandomAccess {
   const pageSize = scan.layout?.pageSize ?? 0;
@@ -149,8 +143,8 @@ export class PageIndex {
   readonly #before: Uint32Array;
 
   /**
-   * @param among only the first leaves, which are in the order of their pages
-   * @param pages of the database
+   * @param among the number of leading leaves to index, which are in page order
+   * @param pages the number of pages in the database
    */
   constructor(leaves: Leaves, among: number, pages: number) {
     const words = Math.ceil(pages / 32);

@@ -2,15 +2,12 @@ import type { RandomAccess } from '../../boltdb/random-access.ts';
 import type { Head } from '../head.ts';
 
 /**
- * Proves a snapshot while its bytes pass by in file order. Each page is summed up at its place, and
- * the tree puts the sums into order afterwards. Pages that could not be kept are read again, so
- * memory is bounded for any layout of the file.
+ * Verifies a snapshot while its bytes stream by in file order. Each page is summarized as it arrives, and the tree is
+ * then used to put the summaries in key order. Pages that could not be cached are re-read, so memory is bounded for any
+ * file layout.
  */
 export interface Examination {
-  /**
-   * Takes the next plain bytes. The caller may reuse them when this returns. Never throws: `finish`
-   * reports all faults.
-   */
+  /** Consumes the next plain bytes. The caller may reuse them when this returns. Never throws: `finish` reports all problems. */
   write(bytes: Buffer): void;
   /**
    * An upper estimate of the keys created since a revision, from the pages so far. For revision 0
@@ -19,7 +16,7 @@ export interface Examination {
   readonly keysSince: (revision: bigint) => number;
   /**
    * Call this after the last byte.
-   * @param file gives the same plain bytes
+   * @param file provides the same plain bytes
    * @throws WardenError `not-bolt`, `bolt-damaged`, `not-etcd`, `history-broken`
    */
   finish(file: RandomAccess, signal: AbortSignal): Promise<Examined>;
@@ -30,7 +27,7 @@ export interface Examination {
 /** A snapshot with intact structure, records and history. */
 export interface Examined {
   readonly head: Head;
-  /** The number of existing keys, as `etcdutl snapshot status` of 3.6 counts them. */
+  /** The number of live keys, as `etcdutl snapshot status` of 3.6 counts them. */
   readonly keyCount: number;
   readonly recordCount: number;
   /** Whether there are keys of a Kubernetes API server. */
@@ -38,13 +35,13 @@ export interface Examined {
   /** Whether an API server has encrypted some values. Also true if that is not known. */
   readonly sealed: boolean;
   /**
-   * Computes HashKV at the file's own revision, as a member with this compact revision does: at
-   * least the file's own, or -1n for a member that was never compacted. After a restore that raised
-   * revisions, it is above the file's revision.
+   * Computes HashKV at the file's own revision, as a member with the given compact revision would. The compact revision
+   * is at least the file's own, or -1n for a member that was never compacted. After a restore that bumped revisions, it
+   * is above the file's revision.
    */
   hashKv(compactRevision: bigint, signal: AbortSignal): Promise<number>;
   /**
-   * Reads the leaves of the records again, in the order of keys. Undefined for an inline bucket,
+   * Re-reads the record leaves in key order. Undefined for an inline bucket,
    * for revisions beyond 2^53, and for big-endian files, where only a walk down the tree is
    * possible.
    * @param read returns exactly these bytes of the file in a new buffer
@@ -62,7 +59,7 @@ export interface LeafGroup {
   /** The receiver may free this buffer. */
   readonly bytes: Buffer;
   readonly leaves: readonly ExaminedLeaf[];
-  /** Whether a record is the last change of an existing key. @param record its number in the file */
+  /** Whether a record is the last change of a live key. @param record its number in the file */
   survives(record: number): boolean;
 }
 
@@ -75,7 +72,7 @@ export interface ExaminedLeaf {
   /** The number of its first record. */
   readonly firstRecord: number;
   readonly size: number;
-  /** CRC32C of all its records, and their length: as they were examined, not as they are read now. */
+  /** The CRC32C and total length of its records, as computed during the scan, not from the bytes just read. */
   readonly crc: number;
   readonly length: number;
 }
