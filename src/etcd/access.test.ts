@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { ClusterConfig } from '../config/types.ts';
 import { accessOf, insteadOfLearners } from './access.ts';
 
-test('the same configuration gives the same access, whose password is read anew each time', () => {
+test('the same configuration returns the same access object, which re-reads the password each time', () => {
   let secret = 'one';
   const cluster = {
     name: 'a',
@@ -33,7 +33,7 @@ test('the same configuration gives the same access, whose password is read anew 
   expect(access.password?.()).toBe('two');
 });
 
-test('if the configuration names only learners, the voters are asked for locks and writes', () => {
+test('locks and writes go to the voters if the configuration lists only learners', () => {
   const access = { ...accessOf({ endpoints: ['10.0.0.4:2379'] } as unknown as ClusterConfig), discover: true };
   const member = (number: number, voter: boolean, reachable = true) => ({ endpoint: `http://10.0.0.${number}:2379`, voter, reachable });
   const voters = [member(1, true), member(2, true, false)];

@@ -2,10 +2,7 @@ import type { ClusterConfig } from '../config/types.ts';
 import { parseEndpoint } from './endpoint.ts';
 import type { ClusterAccess } from './types.ts';
 
-/**
- * Clients share a login if they have the same access object, so this returns one object for each
- * configuration.
- */
+/** Caches one access object per configuration, because clients share an auth token only if they use the same object. */
 const known = new WeakMap<ClusterConfig, ClusterAccess>();
 
 export function accessOf(cluster: ClusterConfig): ClusterAccess {
@@ -17,14 +14,14 @@ export function accessOf(cluster: ClusterConfig): ClusterAccess {
   return access;
 }
 
-/** For a few members only, whether their addresses are configured or found. */
+/** Restricts the access to the given endpoints, whether they are configured or discovered. */
 export function accessThrough(access: ClusterAccess, endpoints: readonly string[]): ClusterAccess {
   return { ...access, endpoints, configured: access.configured ?? access.endpoints, discover: false };
 }
 
 /**
- * Learners take no writes, and grant no lock.
- * @returns the voters at their own addresses, if the configuration names only learners
+ * Learners accept no writes and cannot grant the lock.
+ * @returns access to the voters at their own addresses, if the configuration lists only learners
  */
 export function insteadOfLearners(
   access: ClusterAccess,

@@ -1,4 +1,4 @@
-/** Asks whether users or roles of etcd have changed. The changes of keys do not tell it. */
+/** Reads the auth revision, which shows whether etcd users or roles have changed. Key changes do not show that. */
 import { readFields, readUint64, skipValue } from '../mvcc/protobuf.ts';
 import type { Codec } from './channel.ts';
 
@@ -8,7 +8,7 @@ export const AUTH_REVISION: Codec<undefined, bigint> = {
   encode: () => Buffer.alloc(0),
   decode(bytes) {
     let revision = 0n;
-    readFields({ bytes, at: 0, what: 'an answer about users' }, (field, tag, cursor) => {
+    readFields({ bytes, at: 0, what: 'an AuthStatus response' }, (field, tag, cursor) => {
       if (field === 3) revision = readUint64(cursor);
       else skipValue(cursor, tag);
     });

@@ -1,16 +1,13 @@
 /**
- * Finds out whether an address is a load balancer (`etcd gateway`, HAProxy, a Kubernetes service). Each
- * new connection may then lead to another member, so a call for one particular member must not go there.
+ * Detects whether an address is a load balancer (`etcd gateway`, HAProxy, a Kubernetes Service). Each new connection
+ * may then reach a different member, so calls for a specific member must not use that address.
  */
 import { withMember } from './member.ts';
 import type { ClusterAccess, ListedMember } from './types.ts';
 
-/**
- * With three members, a random balancer hides the other two once in 27 times; one that takes turns
- * never does.
- */
+/** With three members, a random balancer goes undetected once in 27 times. A round-robin balancer is always detected. */
 const CONNECTIONS = 3;
-/** Looks are frequent: a daemon runs for months, and maintenance looks every second. */
+/** Results are cached because probes are frequent: a daemon runs for months, and maintenance probes every second. */
 const REMEMBERED_MS = 5 * 60_000;
 
 interface Known {
@@ -21,7 +18,7 @@ interface Known {
 const known = new WeakMap<ClusterAccess, Map<string, Known>>();
 
 /**
- * @param endpoint has just led to `member`
+ * @param endpoint the address at which `member` has just responded
  * @param listed all members of the cluster
  */
 export async function isBalancer(
@@ -46,11 +43,11 @@ export function advertises({ clientUrls }: ListedMember, endpoint: string): bool
   return clientUrls.some((url) => url.replace(/\/$/, '') === endpoint);
 }
 
-/** Opens a new connection. */
+/** Opens a new connection for each call. */
 async function idAt(access: ClusterAccess, endpoint: string, signal: AbortSignal | undefined): Promise<bigint | undefined> {
   try {
     return (await withMember(access, endpoint, (client) => client.status(signal))).memberId;
   } catch {
-    return undefined; // it answered a moment ago, so the next look will tell
+    return undefined; // it responded a moment ago, so leave the decision to the next probe
   }
 }

@@ -18,12 +18,12 @@ function explain(error: Error, user: string | undefined = 'backup') {
 }
 
 test.each([
-  // 3.4 and 3.5, then 3.6: the same refusals in two dialects.
+  // The same errors as 3.4 and 3.5 report them, then as 3.6 does.
   [Code.UNKNOWN, 'auth: permission denied', 'permission-denied', 'user backup lacks the root role, which Snapshot needs'],
   [Code.PERMISSION_DENIED, 'etcdserver: permission denied', 'permission-denied', 'user backup lacks the root role, which Snapshot needs'],
-  [Code.UNKNOWN, 'auth: invalid auth token', 'login-failed', 'refuses the token of user backup'],
-  [Code.UNAUTHENTICATED, 'etcdserver: invalid auth token', 'login-failed', 'refuses the token of user backup'],
-  [Code.INVALID_ARGUMENT, 'etcdserver: authentication failed, invalid user ID or password', 'login-failed', 'refuses user backup'],
+  [Code.UNKNOWN, 'auth: invalid auth token', 'login-failed', 'rejected the token of user backup'],
+  [Code.UNAUTHENTICATED, 'etcdserver: invalid auth token', 'login-failed', 'rejected the token of user backup'],
+  [Code.INVALID_ARGUMENT, 'etcdserver: authentication failed, invalid user ID or password', 'login-failed', 'rejected user backup'],
   [Code.UNAVAILABLE, 'etcdserver: no leader', 'no-quorum', 'no leader'],
   [Code.UNAVAILABLE, 'etcdserver: request timed out', 'request-timed-out', 'request timed out'],
   [Code.UNAVAILABLE, 'etcdserver: request timed out, possibly due to connection lost', 'request-timed-out', 'connection lost'],
@@ -35,16 +35,16 @@ test.each([
     Code.UNKNOWN,
     'auth: authentication failed, password was given for no password user',
     'login-failed',
-    'refuses a password for user backup, who has none in etcd',
+    'rejected the password of user backup, who has no password in etcd',
   ],
   [Code.UNKNOWN, 'raft proposal dropped', 'no-quorum', 'proposal dropped'],
   [Code.RESOURCE_EXHAUSTED, 'etcdserver: mvcc: database space exceeded', 'no-space', 'space exceeded'],
   [Code.DATA_LOSS, 'etcdserver: corrupt cluster', 'corrupt', 'corrupt cluster'],
-  [Code.OUT_OF_RANGE, 'etcdserver: mvcc: required revision has been compacted', 'revision-compacted', 'is compacted'],
+  [Code.OUT_OF_RANGE, 'etcdserver: mvcc: required revision has been compacted', 'revision-compacted', 'the revision has been compacted'],
   [Code.OUT_OF_RANGE, 'etcdserver: mvcc: required revision is a future revision', 'revision-future', 'not applied the revision yet'],
-  [Code.UNAVAILABLE, 'etcdserver: rpc not supported for learner', 'learner', 'learners do not answer'],
-  [Code.FAILED_PRECONDITION, 'etcdserver: rpc not supported for learner', 'learner', 'learners do not answer'],
-  [Code.DEADLINE_EXCEEDED, 'Deadline exceeded after 5s', 'timeout', 'did not answer within 5000 ms'],
+  [Code.UNAVAILABLE, 'etcdserver: rpc not supported for learner', 'learner', 'learners do not support'],
+  [Code.FAILED_PRECONDITION, 'etcdserver: rpc not supported for learner', 'learner', 'learners do not support'],
+  [Code.DEADLINE_EXCEEDED, 'Deadline exceeded after 5s', 'timeout', 'did not respond within 5000 ms'],
   [
     Code.UNAVAILABLE,
     'No connection established. Last error: connect ECONNREFUSED 10.0.0.1:2379. Resolution note: ',
@@ -63,11 +63,11 @@ test.each([
     'tls-failed',
     'its certificate has expired',
   ],
-  [Code.CANCELLED, 'Call cancelled', 'timeout', 'did not answer within 5000 ms'],
-  [Code.UNKNOWN, 'context deadline exceeded', 'timeout', 'did not answer within 5000 ms'],
+  [Code.CANCELLED, 'Call cancelled', 'timeout', 'did not respond within 5000 ms'],
+  [Code.UNKNOWN, 'context deadline exceeded', 'timeout', 'did not respond within 5000 ms'],
   [Code.UNAVAILABLE, 'etcdserver: not capable', 'etcd-failed', 'etcdserver: not capable'],
   [Code.UNKNOWN, 'something new', 'etcd-failed', 'Maintenance/Snapshot at https://10.0.0.1:2379: something new'],
-])('%i %s is %s', (code, details, expected, sentence) => {
+])('gRPC code %i with %s maps to %s', (code, details, expected, sentence) => {
   const explained = explain(failure(code, details));
   expect(explained.code).toBe(expected);
   expect(explained.message).toContain(sentence);
@@ -76,21 +76,21 @@ test.each([
 test.each([
   ['unhealthy cluster', 'peers-not-connected', 'for the last 5 s'],
   ['re-configuration failed due to not enough started members', 'too-few-started', 'too few voters'],
-  ['can only promote a learner member which is in sync with leader', 'learner-behind', '90 % of the raft log'],
-  ['can only promote a learner member', 'not-learner', 'is a voter already'],
-  ['too many learner members in cluster', 'too-many-learners', 'as many learners as it allows'],
+  ['can only promote a learner member which is in sync with leader', 'learner-behind', "90 % of the leader's raft log"],
+  ['can only promote a learner member', 'not-learner', 'is already a voter'],
+  ['too many learner members in cluster', 'too-many-learners', 'the maximum number of learners'],
   ['Peer URLs already exists', 'member-exists', 'another member has that peer URL'],
-  ['member ID already exist', 'member-exists', 'a member with that id exists'],
+  ['member ID already exist', 'member-exists', 'a member with that ID already exists'],
   ['member not found', 'member-missing', 'has no such member'],
   ['given member URLs are invalid', 'usage', 'does not accept these peer URLs'],
-])('%j is %s, and the membership did not change', (text, code, sentence) => {
+])('%j maps to %s and leaves the membership unchanged', (text, code, sentence) => {
   const call = { endpoint: 'http://m1', method: 'Cluster/MemberAdd', user: undefined, signal: undefined, deadlineMs: 5_000 };
   const explained = explainCall(failure(Code.FAILED_PRECONDITION, `etcdserver: ${text}`), call);
   expect(explained).toMatchObject({ code, message: expect.stringContaining(sentence), hint: expect.stringMatching(/./) });
   expect(changedNothing(explained)).toBe(true);
 });
 
-test('after a lost answer the membership may have changed', () => {
+test('the membership may have changed after a lost response', () => {
   const call = { endpoint: 'http://m1', method: 'Cluster/MemberAdd', user: undefined, signal: undefined, deadlineMs: 5_000 };
   const lost = [
     failure(Code.DEADLINE_EXCEEDED, 'Deadline exceeded'),
@@ -100,7 +100,7 @@ test('after a lost answer the membership may have changed', () => {
   ];
   expect(lost.map((error) => changedNothing(explainCall(error, call)))).toEqual([false, false, false, false]);
   expect(changedNothing(explainCall(failure(Code.PERMISSION_DENIED, 'etcdserver: permission denied'), call))).toBe(true);
-  expect(changedNothing(new Error('no answer of a member'))).toBe(false);
+  expect(changedNothing(new Error('not a response from a member'))).toBe(false);
 });
 
 test('without a configured user, the error says what to configure', () => {
@@ -124,7 +124,7 @@ test.each([
   expect(tokenRefused(new Error(text))).toBe(true);
 });
 
-test('a read needs a role for its keys, not the role root', () => {
+test('a read needs a role for its keys, not the root role', () => {
   const call = { endpoint: 'http://a:1', method: 'KV/Range', user: 'ops', signal: undefined, deadlineMs: undefined };
   const explained = explainCall(failure(Code.PERMISSION_DENIED, 'etcdserver: permission denied'), call);
   expect(explained).toMatchObject({
@@ -134,11 +134,11 @@ test('a read needs a role for its keys, not the role root', () => {
   });
 });
 
-test('no new token helps against a missing permission', () => {
+test('a new token does not help with a missing permission', () => {
   expect(tokenRefused(new Error('auth: permission denied'))).toBe(false);
 });
 
-test('the reason of the abort decides between interrupted and timeout', () => {
+test('the abort reason decides between interrupted and timeout', () => {
   const explainWith = (signal: AbortSignal) =>
     explainCall(new Error('cancelled'), { endpoint: 'x', method: 'y', user: undefined, signal, deadlineMs: 1 }).code;
   expect(explainWith(AbortSignal.abort())).toBe('interrupted');

@@ -1,4 +1,4 @@
-/** One gRPC channel to one endpoint. It never retries: only the caller knows which calls may be repeated. */
+/** A gRPC channel to one endpoint. It never retries, because only the caller knows which calls are safe to retry. */
 import { type ChannelOptions, Client, connectivityState, credentials, Metadata } from '@grpc/grpc-js';
 import type { SecureContext } from 'node:tls';
 import { asError } from '../errors.ts';
@@ -10,10 +10,10 @@ export const COMMON_OPTIONS: ChannelOptions = {
   'grpc.enable_retries': 0,
   // HTTPS_PROXY is for object stores; etcd's own client dials directly too.
   'grpc.enable_http_proxy': 0,
-  // By default a member counts as unreachable for up to two minutes after it came back.
+  // With the default backoff, a member appears unreachable for up to two minutes after it has recovered.
   'grpc.initial_reconnect_backoff_ms': 200,
   'grpc.max_reconnect_backoff_ms': 2_000,
-  // etcd answers pings that are closer than 5 s, or without a call, with GOAWAY too_many_pings.
+  // etcd sends GOAWAY too_many_pings if pings are less than 5 s apart or arrive without an active call.
   'grpc.keepalive_time_ms': 30_000,
   'grpc.keepalive_timeout_ms': 10_000,
   'grpc.keepalive_permit_without_calls': 0,
@@ -59,7 +59,7 @@ export class Channel {
     this.#client = undefined;
   }
 
-  /** A new client when the TLS files changed. Running calls of the old client continue. */
+  /** Creates a new client if the TLS files have changed. Calls in flight on the old client continue. */
   #connected(): Client {
     if (!this.#endpoint.secure) {
       this.#client ??= new Client(hostAndPort(this.#endpoint), credentials.createInsecure(), { ...COMMON_OPTIONS, ...this.#options });
@@ -80,7 +80,7 @@ export class Channel {
   }
 }
 
-/** Sends one request. @throws the error of gRPC, or WardenError `unreachable` */
+/** Sends one request. @throws the gRPC error, or WardenError `unreachable` */
 export function callUnary<Request, Reply>(
   client: Client,
   endpoint: Endpoint,
@@ -90,7 +90,7 @@ export function callUnary<Request, Reply>(
 ): Promise<Reply> {
   return new Promise((resolve, reject) => {
     if (limits.signal?.aborted) {
-      reject(new Error('stopped before it was sent'));
+      reject(new Error('aborted before the request was sent'));
       return;
     }
     let unwatch = (): void => {};
@@ -104,7 +104,7 @@ export function callUnary<Request, Reply>(
       (error, reply) => {
         unwatch();
         if (error !== null) reject(error);
-        else if (reply === undefined) reject(new Error('an empty answer'));
+        else if (reply === undefined) reject(new Error('empty response'));
         else resolve(reply);
       },
     );
@@ -116,13 +116,13 @@ export function callUnary<Request, Reply>(
 }
 
 export interface Conversation<Reply, Result> {
-  /** Undefined waits for the next answer. */
+  /** Returns undefined to wait for the next response. */
   readonly answered: (reply: Reply) => Result | undefined;
-  /** Whether etcd ends the stream when nothing more is sent. A watch goes on until it is canceled. */
+  /** Whether etcd closes the stream once the client stops sending. A watch stays open until it is canceled. */
   readonly ends: boolean;
 }
 
-/** Sends one message on a stream, and leaves nothing open after the answer. `end` is a time of Date.now(). */
+/** Sends one message on a stream, and closes the stream after the response. `end` is the deadline as a Date.now() value. */
 export async function converse<Request, Reply, Result>(
   client: Client,
   codec: Codec<Request, Reply>,
@@ -147,7 +147,7 @@ export async function converse<Request, Reply, Result>(
         }
       });
       stream.on('error', reject);
-      stream.on('end', () => reject(new Error('the stream ended without an answer')));
+      stream.on('end', () => reject(new Error('the stream ended without a response')));
       stream.write(request);
     });
   } finally {
@@ -157,7 +157,7 @@ export async function converse<Request, Reply, Result>(
   }
 }
 
-/** gRPC itself has no dial timeout. */
+/** Enforces the abort signal and the dial timeout. gRPC has no dial timeout of its own. */
 function watch(client: Client, endpoint: Endpoint, { signal, dialTimeoutMs }: CallLimits, stop: (error: Error) => void): () => void {
   const onAbort = (): void => stop(new Error('stopped', { cause: signal?.reason }));
   signal?.addEventListener('abort', onAbort, { once: true });

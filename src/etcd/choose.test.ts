@@ -40,7 +40,7 @@ function order(given: ClusterView, preference: string): string[] {
 const LEADER = status('m1', { role: 'leader' });
 
 describe('choosing a member', () => {
-  test('the preferred role comes first, the others say why they are second-rate', () => {
+  test('the preferred role ranks first, and the other candidates list their drawbacks', () => {
     const three = view(status('m2'), LEADER, status('m3', { role: 'learner' }));
     expect(order(three, 'leader')).toEqual(['m1', 'm2', 'm3']);
     expect(order(three, 'follower')).toEqual(['m2', 'm1', 'm3']);
@@ -52,33 +52,35 @@ describe('choosing a member', () => {
     ]);
   });
 
-  test.each(['http://m2:2379', 'm2:2379', 'm2'])('a member is asked for by %s', (preference) => {
+  test.each(['http://m2:2379', 'm2:2379', 'm2'])('a member can be selected as %s', (preference) => {
     expect(order(view(LEADER, status('m2'), status('m3')), preference)).toEqual(['m2', 'm1', 'm3']);
     expect(chooseMembers(view(LEADER), preference)[0]!.secondRate).toEqual([`m1 is not the preferred member ${preference}`]);
   });
 
-  test('a member that lags comes after those that do not, preferred or not', () => {
+  test('a lagging member ranks after up-to-date members, even if it is preferred', () => {
     const given = view(LEADER, status('m2', { raftAppliedIndex: 8_000n }));
     expect(order(given, 'follower')).toEqual(['m1', 'm2']);
-    expect(chooseMembers(given, 'follower')[1]!.secondRate).toEqual(['m2 lags 2000 raft entries behind']);
+    expect(chooseMembers(given, 'follower')[1]!.secondRate).toEqual(['m2 is 2000 raft entries behind']);
     expect(chooseMembers(view(LEADER, status('m2', { raftAppliedIndex: 9_500n })), 'follower')[0]!.secondRate).toEqual([]);
   });
 
-  test('a member without leader is taken last while others have one, and named when nobody has', () => {
+  test('a member without a leader ranks last, and lost quorum is reported if no member has a leader', () => {
     const cutOff = status('m2', { leader: 0n });
-    expect(chooseMembers(view(LEADER, cutOff), 'follower')[1]!.secondRate).toEqual(['m2 knows no leader, but m1 does: m2 may be cut off']);
+    expect(chooseMembers(view(LEADER, cutOff), 'follower')[1]!.secondRate).toEqual([
+      'm2 has no leader, but m1 does: m2 may be partitioned',
+    ]);
     const alone = chooseMembers(view(cutOff), 'follower');
-    expect(alone[0]!.secondRate).toEqual(['the cluster has no quorum: writes that only lost members had are missing']);
+    expect(alone[0]!.secondRate).toEqual(['the cluster has no quorum: writes that reached only the lost members are missing']);
   });
 
-  test('a learner that still names a lost leader does not come before the voter that is left', () => {
+  test('a learner that still reports a lost leader does not rank before the remaining voter', () => {
     const left = view(status('m2', { leader: 0n }), status('m4', { role: 'learner' }));
     expect(order(left, 'leader')).toEqual(['m2', 'm4']);
     const learners = chooseMembers(view(status('m4', { role: 'learner' })), 'learner');
-    expect(learners[0]!.secondRate).toEqual([expect.stringContaining('only learners answer')]);
+    expect(learners[0]!.secondRate).toEqual([expect.stringContaining('only learners respond')]);
   });
 
-  test('fault 10: NOSPACE changes nothing', () => {
+  test('a NOSPACE alarm does not affect the ranking', () => {
     const alarms = [{ type: 'NOSPACE' as const, memberId: 1n }];
     expect(chooseMembers(view({ ...LEADER, alarms }, status('m2', { alarms })), 'leader')[0]).toEqual({
       status: { ...LEADER, alarms },
@@ -86,37 +88,37 @@ describe('choosing a member', () => {
     });
   });
 
-  test('fault 10: with CORRUPT armed for the leader another member is preferred, and alone it is suspect', () => {
+  test('a leader with a CORRUPT alarm ranks after other members and is suspect', () => {
     const alarms = [{ type: 'CORRUPT' as const, memberId: 1n }];
     const [first, second] = chooseMembers(view({ ...LEADER, alarms }, status('m2', { alarms })), 'leader');
     expect(first).toMatchObject({
       status: { name: 'm2' },
-      secondRate: ['m2 is a follower, not the leader', 'the CORRUPT alarm is armed for member 1'],
+      secondRate: ['m2 is a follower, not the leader', 'the CORRUPT alarm is active for member 1'],
     });
     expect(first!.suspect).toBeUndefined();
-    expect(second).toMatchObject({ status: { name: 'm1' }, suspect: 'the CORRUPT alarm is armed for m1' });
-    expect(chooseMembers(view({ ...LEADER, alarms }), 'leader')[0]!.suspect).toBe('the CORRUPT alarm is armed for m1');
+    expect(second).toMatchObject({ status: { name: 'm1' }, suspect: 'the CORRUPT alarm is active for m1' });
+    expect(chooseMembers(view({ ...LEADER, alarms }), 'leader')[0]!.suspect).toBe('the CORRUPT alarm is active for m1');
   });
 
-  test('fault 10: CORRUPT without a member makes all suspect', () => {
+  test('a CORRUPT alarm without a member ID makes all members suspect', () => {
     const alarms = [{ type: 'CORRUPT' as const, memberId: 0n }];
     const candidates = chooseMembers(view({ ...LEADER, alarms }, status('m2', { alarms })), 'leader');
-    expect(candidates.map((candidate) => candidate.suspect)).toEqual(Array(2).fill('a CORRUPT alarm is armed that names no member'));
+    expect(candidates.map((candidate) => candidate.suspect)).toEqual(Array(2).fill('a CORRUPT alarm without a member ID is active'));
   });
 
-  test('a learner that serves no snapshots comes last even when learners are preferred', () => {
+  test('a learner that cannot serve snapshots ranks last, even if learners are preferred', () => {
     const learner = status('m3', { role: 'learner', version: '3.4.23' });
     expect(order(view(learner, LEADER), 'learner')).toEqual(['m1', 'm3']);
     expect(order(view({ ...learner, version: '3.4.28' }, LEADER), 'learner')).toEqual(['m3', 'm1']);
   });
 
-  test('a release that is known to lose data is avoided and named', () => {
+  test('a release with a known data loss bug is avoided and reported', () => {
     const bad = { ...LEADER, version: '3.5.1' };
     expect(order(view(bad, status('m2', { version: '3.5.35' })), 'leader')).toEqual(['m2', 'm1']);
     expect(chooseMembers(view(bad), 'leader')[0]!.secondRate).toEqual([expect.stringContaining('#13766')]);
   });
 
-  test('whatever their state, all members of the cluster are candidates, each once', () => {
+  test('every member is a candidate exactly once, regardless of its state', () => {
     const member = fc.record({
       role: fc.constantFrom('leader' as const, 'follower' as const, 'learner' as const),
       leader: fc.constantFrom(0n, 1n),

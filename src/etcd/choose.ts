@@ -1,6 +1,6 @@
 /**
- * Orders the members by how well they suit as the source of a snapshot. All that answer are
- * candidates, because a poor backup is better than none; the manifest lists their drawbacks.
+ * Ranks the members as snapshot sources. Every member that responds is a candidate, because a poor backup is better
+ * than none. The manifest lists the drawbacks.
  */
 import { bugAffecting } from '../etcd-bugs.ts';
 import { loadBalancerWarningPrefix } from '../format/released-texts.ts';
@@ -19,7 +19,7 @@ const WEIGHT = { role: 1, learner: 2, badRelease: 4, lagging: 8, leaderless: 16,
 
 /**
  * @param preference `leader`, `follower`, `learner`, or the address or name of a member
- * @returns the members of the view's cluster that answer, the best first
+ * @returns the reachable members of the view's cluster, best first
  */
 export function chooseMembers(view: ClusterView, preference: string): Candidate[] {
   const statuses = statusesOf(view);
@@ -27,7 +27,7 @@ export function chooseMembers(view: ClusterView, preference: string): Candidate[
   const rated = statuses.map((status) => ({ status, drawbacks: drawbacksOf(status, { view, statuses, furthest, preference }) }));
   return rated
     .map((one) => ({ ...one, sum: one.drawbacks.reduce((sum, drawback) => sum + drawback.weight, 0) }))
-    .sort((a, b) => a.sum - b.sum) // stable: between equal members the order of the configuration decides
+    .sort((a, b) => a.sum - b.sum) // the sort is stable, so the configured order breaks ties
     .map(({ status, drawbacks }): Candidate => {
       const suspect = suspicion(status, statuses);
       return { status, secondRate: drawbacks.map((drawback) => drawback.reason), ...(suspect === undefined ? {} : { suspect }) };
@@ -51,31 +51,31 @@ function drawbacksOf(status: MemberStatus, { view, statuses, furthest, preferenc
   if (status.balanced === true)
     drawbacks.push({
       weight: 0,
-      reason: `${loadBalancerWarningPrefix(status.endpoint)}: the snapshot may come from another member than ${who}`,
+      reason: `${loadBalancerWarningPrefix(status.endpoint)}: the snapshot may come from a member other than ${who}`,
     });
   const lag = furthest - status.raftAppliedIndex;
-  if (lag >= MAX_LAG) drawbacks.push({ weight: WEIGHT.lagging, reason: `${who} lags ${lag} raft entries behind` });
+  if (lag >= MAX_LAG) drawbacks.push({ weight: WEIGHT.lagging, reason: `${who} is ${lag} raft entries behind` });
   if (!view.quorum) {
     const voters = statuses.some((other) => other.role !== 'learner');
     drawbacks.push({
       weight: 0,
       reason: voters
-        ? 'the cluster has no quorum: writes that only lost members had are missing'
-        : 'only learners answer, and they do not know whether the cluster has a quorum: the newest writes may be missing',
+        ? 'the cluster has no quorum: writes that reached only the lost members are missing'
+        : 'only learners respond, and they do not know whether the cluster has quorum: the latest writes may be missing',
     });
   } else if (status.leader === 0n) {
     const led = statuses.find((other) => other.leader !== 0n && other.role !== 'learner');
     drawbacks.push({
       weight: WEIGHT.leaderless,
-      reason: `${who} knows no leader, but ${led?.name || led?.endpoint || 'another member'} does: ${who} may be cut off`,
+      reason: `${who} has no leader, but ${led?.name || led?.endpoint || 'another member'} does: ${who} may be partitioned`,
     });
   }
   const suspect = suspicion(status, statuses);
   if (suspect !== undefined) drawbacks.push({ weight: WEIGHT.corrupt, reason: suspect });
   else {
     const elsewhere = corruptAlarms(statuses)[0];
-    // The alarm proves that members differ, not which of them is right.
-    if (elsewhere !== undefined) drawbacks.push({ weight: 0, reason: `the CORRUPT alarm is armed for member ${hex(elsewhere)}` });
+    // The alarm proves that members differ, but not which member is correct.
+    if (elsewhere !== undefined) drawbacks.push({ weight: 0, reason: `the CORRUPT alarm is active for member ${hex(elsewhere)}` });
   }
   const bad = bugAffecting('data', status.version);
   if (bad !== undefined) drawbacks.push({ weight: WEIGHT.badRelease, reason: bad });
@@ -94,14 +94,11 @@ function preferenceDrawback(status: MemberStatus, preference: string): Drawback 
   return { weight: status.role === 'leader' ? WEIGHT.role : WEIGHT.learner, reason: `${who} is not the preferred member ${preference}` };
 }
 
-/**
- * CORRUPT names one member. Since 3.4.23 and 3.5.7 it may have id 0 (etcd #14849), and then all
- * data is in doubt.
- */
+/** A CORRUPT alarm names one member. Since 3.4.23 and 3.5.7 the member ID may be 0 (etcd #14849), which makes all members suspect. */
 function suspicion(status: MemberStatus, statuses: readonly MemberStatus[]): string | undefined {
   const armed = corruptAlarms(statuses);
-  if (armed.includes(status.memberId)) return `the CORRUPT alarm is armed for ${status.name || status.endpoint}`;
-  return armed.includes(0n) ? 'a CORRUPT alarm is armed that names no member' : undefined;
+  if (armed.includes(status.memberId)) return `the CORRUPT alarm is active for ${status.name || status.endpoint}`;
+  return armed.includes(0n) ? 'a CORRUPT alarm without a member ID is active' : undefined;
 }
 
 function corruptAlarms(statuses: readonly MemberStatus[]): bigint[] {

@@ -14,7 +14,7 @@ function unavailable(code: WardenError['code'], elected?: string): LockResult {
 
 interface Played {
   readonly lock: ClusterLock;
-  /** The next answer of etcd. */
+  /** The next response from etcd. */
   answer: LockResult;
   readonly asked: { readonly purpose: string; readonly ttlSeconds: number | undefined; readonly outlive: boolean | undefined }[];
   readonly warnings: string[];
@@ -49,7 +49,7 @@ function heldLock(): Lock & { held: boolean; lose: (holder: string | undefined) 
   };
 }
 
-/** Which kinds of work continue after this answer, and the code with which the others are refused. */
+/** For each operation: its lock state after this response, or the error code if it is refused. */
 async function outcomes(answer: LockResult): Promise<Record<string, string>> {
   const all = EVERYBODY.map(async (work) => {
     const { lock } = play(work, answer);
@@ -65,7 +65,7 @@ async function outcomes(answer: LockResult): Promise<Record<string, string>> {
 }
 
 describe('without the lock', () => {
-  test('backups and proofs continue, except when the cluster is unclear', async () => {
+  test('backups and proofs continue unless the cluster is ambiguous', async () => {
     for (const code of ['no-space', 'corrupt', 'no-quorum', 'timeout', 'unreachable', 'permission-denied'] as const)
       expect(await outcomes(unavailable(code, 'h pid 2'))).toMatchObject({ backup: 'without', proof: 'without' });
     for (const code of ['cluster-ids-disagree', 'separate-clusters'] as const)
@@ -79,13 +79,13 @@ describe('without the lock', () => {
       expect(await outcomes(unavailable(code))).toMatchObject({ maintenance: 'without', memberChange: 'without' });
   });
 
-  test('a member is replaced, unless the user lacks the right', async () => {
+  test('member replacement continues unless the user lacks permission', async () => {
     for (const code of ['no-space', 'corrupt', 'no-quorum', 'timeout', 'cluster-ids-disagree'] as const)
       expect(await outcomes(unavailable(code))).toMatchObject({ memberReplace: 'without' });
     expect(await outcomes(unavailable('permission-denied'))).toMatchObject({ memberReplace: 'permission-denied' });
   });
 
-  test('under NOSPACE only the elected daemon changes the cluster, and under CORRUPT the election does not matter', async () => {
+  test('under NOSPACE only the active daemon changes the cluster, and under CORRUPT any daemon may', async () => {
     const locked = { maintenance: 'locked', memberChange: 'locked', memberReplace: 'locked' };
     expect(await outcomes(unavailable('no-space', 'h pid 2'))).toMatchObject(locked);
     expect(await outcomes(unavailable('corrupt', 'h pid 2'))).toMatchObject({ maintenance: 'without', memberChange: 'without' });
@@ -94,7 +94,7 @@ describe('without the lock', () => {
     expect(lock.state).toEqual({ state: 'without', detail: 'because of no-space', elected: true });
   });
 
-  test('the reason is known, and is logged once', async () => {
+  test('the reason is exposed and logged once', async () => {
     const { lock, warnings } = play('maintenance', unavailable('no-space'));
     expect(lock.missing).toBeUndefined();
     await lock.take(signal);
@@ -115,7 +115,7 @@ describe('without the lock', () => {
     expect(await hint('permission-denied')).toContain('root role');
   });
 
-  test('everybody works when coordination is off', async () => {
+  test('operations continue when coordination is disabled', async () => {
     const lock = new ClusterLock(undefined, { work: 'maintenance', purpose: '', keyPrefix: '', logger: silentLogger });
     await lock.take(signal);
     await lock.confirm(signal);
@@ -126,12 +126,12 @@ describe('without the lock', () => {
 });
 
 describe('while another process holds the lock', () => {
-  test('the work is refused, and the error names the holder and the key', async () => {
+  test('the operation is refused, and the error names the holder and the key', async () => {
     for (const work of ['backup', 'proof', 'maintenance', 'memberChange'] as const) {
       const { lock, asked } = play(work, BUSY);
       await expect(lock.take(signal)).rejects.toMatchObject({
         code: 'locked',
-        message: 'another process holds the lock of this cluster: h pid 1 (backup of main)',
+        message: 'another process holds the cluster lock: h pid 1 (backup of main)',
         hint: expect.stringContaining('etcdctl del /etcd-warden/lock') as string,
       });
       expect(lock.state).toMatchObject({ state: 'elsewhere', detail: 'h pid 1 (backup of main)' });
@@ -140,7 +140,7 @@ describe('while another process holds the lock', () => {
     }
   });
 
-  /** What a work says while it waits. Undefined: it was refused at once. */
+  /** Returns the progress message of a waiting operation, or undefined if it was refused immediately. */
   async function waiting(work: ClusterLockOptions['work'], answer: LockResult, byHand?: boolean): Promise<string | undefined> {
     const stop = new AbortController();
     const progress: ClusterLockOptions['progress'] = ({ message }) => stop.abort(new Error(message));
@@ -149,18 +149,18 @@ describe('while another process holds the lock', () => {
     return error instanceof WardenError ? undefined : error?.message;
   }
 
-  test('the replacement of a member waits, and says for which process', async () => {
-    expect(await waiting('memberReplace', BUSY)).toBe('waiting for the lock of the cluster, which h pid 1 (backup of main) holds');
+  test('member replacement waits and reports the holder', async () => {
+    expect(await waiting('memberReplace', BUSY)).toBe('waiting for the cluster lock, held by h pid 1 (backup of main)');
   });
 
-  test('every command of a person waits too, because a daemon can begin a backup at any moment', async () => {
+  test('manual commands also wait, because a daemon can start a backup at any time', async () => {
     for (const work of ['backup', 'maintenance', 'memberChange'] as const) {
       expect(await waiting(work, BUSY, true)).toContain('backup of main');
       expect(await waiting(work, BUSY)).toBeUndefined();
     }
   });
 
-  test('no work waits for a lock that a person wrote, because it never ends', async () => {
+  test('no operation waits for a manually written lock, because it never expires', async () => {
     const written: LockResult = { outcome: 'held-by-other', holder: 'ask Ada', stays: true };
     expect(await waiting('backup', written, true)).toBeUndefined();
     expect(await waiting('memberReplace', written)).toBeUndefined();
@@ -168,7 +168,7 @@ describe('while another process holds the lock', () => {
 });
 
 describe('with the lock', () => {
-  test('it is confirmed before each step, and released', async () => {
+  test('the lock is confirmed before each step, and released', async () => {
     const mine = heldLock();
     const { lock, asked } = play('maintenance', { outcome: 'held', lock: mine }, { ttlSeconds: 90 });
     expect(lock.state.state).toBe('unasked');
@@ -182,16 +182,16 @@ describe('with the lock', () => {
 
   test.each<[string, (mine: ReturnType<typeof heldLock>) => void, string]>([
     [
-      'etcd names another holder',
+      'etcd reports a different holder',
       (mine) => (mine.heldByOther = async () => 'm pid 7'),
-      'the lock of this cluster was lost and m pid 7 holds it now',
+      'the cluster lock was lost and is now held by m pid 7',
     ],
-    ['a renewal found another holder', (mine) => mine.lose('m pid 8'), 'the lock of this cluster was lost and m pid 8 holds it now'],
-    ['the lease may have ended', (mine) => (mine.held = false), 'the lock of this cluster was lost'],
+    ['a renewal found a different holder', (mine) => mine.lose('m pid 8'), 'the cluster lock was lost and is now held by m pid 8'],
+    ['the lease may have expired', (mine) => (mine.held = false), 'the cluster lock was lost'],
     [
-      'most endpoints now belong to another cluster',
+      'a majority of the endpoints now belong to a different cluster',
       (mine) => (mine.heldByOther = () => Promise.reject(new WardenError('cluster-ids-disagree', 'most belong to bb'))),
-      'the lock of this cluster was lost: most belong to bb',
+      'the cluster lock was lost: most belong to bb',
     ],
   ])('the next step is refused when %s', async (_, happen, message) => {
     const mine = heldLock();
@@ -206,11 +206,11 @@ describe('with the lock', () => {
     const mine = heldLock();
     const { lock } = play('maintenance', { outcome: 'held', lock: mine });
     await lock.take(signal);
-    mine.heldByOther = () => Promise.reject(new WardenError('timeout', 'no answer'));
+    mine.heldByOther = () => Promise.reject(new WardenError('timeout', 'no response'));
     await expect(lock.confirm(signal)).rejects.toMatchObject({ code: 'timeout' });
   });
 
-  test('a backup stops when another process takes the lock, and not when the lock is only lost', async () => {
+  test('a backup stops when another process acquires the lock, but not when the lock is merely lost', async () => {
     const mine = heldLock();
     const { lock } = play('backup', { outcome: 'held', lock: mine });
     await lock.take(signal);
@@ -220,14 +220,14 @@ describe('with the lock', () => {
     expect(lock.signal.reason).toMatchObject({ code: 'locked', message: expect.stringContaining('m pid 8') as string });
   });
 
-  test('the lock must be in the cluster of the members', async () => {
+  test('the lock must be in the same cluster as the members', async () => {
     const { lock } = play('backup', { outcome: 'held', lock: heldLock() });
     await lock.take(signal);
     lock.requireCluster(0xaan);
-    expect(() => lock.requireCluster(0xbbn)).toThrow('cluster aa, but most endpoints now belong to bb');
+    expect(() => lock.requireCluster(0xbbn)).toThrow('cluster aa, but a majority of the endpoints now belong to bb');
   });
 
-  test('it is taken as soon as etcd grants it again, and a new holder is noticed', async () => {
+  test('the lock is acquired as soon as etcd can grant it again, and a new holder is detected', async () => {
     const played = play('maintenance', unavailable('no-space'));
     await played.lock.take(signal);
     played.answer = { outcome: 'held', lock: heldLock() };

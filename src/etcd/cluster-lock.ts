@@ -1,6 +1,6 @@
 /**
- * The lock of a cluster: backups, proofs, maintenance and membership changes exclude each other.
- * etcd cannot always grant it. The table below says what each kind of work does then.
+ * The cluster lock makes backups, proofs, maintenance and membership changes mutually exclusive. etcd cannot always
+ * grant it. The table below defines what each operation does in that case.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { JobContext } from '../context.ts';
@@ -15,25 +15,24 @@ import { OTHER_CLUSTER_HINT } from './majority.ts';
 import { SEPARATE_HINT } from './one-etcd.ts';
 
 /**
- * `refuse` ends the work with an error, `continue` goes on without the lock. No backup may fail for
- * want of a lock, and `member replace` must work beside broken members.
+ * `refuse` fails the operation, and `continue` proceeds without the lock. A backup must not fail because etcd cannot
+ * grant the lock, and `member replace` must work while members are broken.
  */
 const POLICIES = {
-  // Another process holds the lock. `outlive`: wait until that process renews its lease, then
-  // refuse; the lease of a dead process ends. `wait`: refuse after ten minutes.
+  // Another process holds the lock. `outlive`: wait until the holder renews its lease, then refuse; the lease of a dead
+  // process expires instead. `wait`: refuse after ten minutes.
   busy: { backup: 'outlive', proof: 'outlive', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'wait' },
-  // NOSPACE is armed, so etcd grants no lease. `elected`: if a daemon is elected, only that daemon
-  // continues, because it cures the cluster.
+  // NOSPACE is active, so etcd grants no leases. `elected`: if there is an active daemon, only that daemon continues,
+  // because it runs the NOSPACE recovery.
   noSpace: { backup: 'continue', proof: 'continue', maintenance: 'elected', memberChange: 'elected', memberReplace: 'elected' },
-  // CORRUPT is armed, so etcd grants no lease. No daemon cures this alarm.
+  // CORRUPT is active, so etcd grants no leases. No daemon recovers from this alarm.
   corrupt: { backup: 'continue', proof: 'continue', maintenance: 'continue', memberChange: 'continue', memberReplace: 'continue' },
-  // There is no quorum, no answer in time, or another failure.
+  // Quorum is lost, the request timed out, or another error occurred.
   noAnswer: { backup: 'continue', proof: 'continue', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'continue' },
   noPermission: { backup: 'continue', proof: 'continue', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'refuse' },
-  // The endpoints belong to different clusters, or to another cluster than before.
+  // The endpoints belong to different clusters, or to a different cluster than before.
   otherCluster: { backup: 'refuse', proof: 'refuse', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'continue' },
-  // Another process took the lock during the work. `stop`: abort the work. `refuse`: `confirm`
-  // refuses the next step.
+  // Another process acquired the lock during the operation. `stop`: abort the operation. `refuse`: `confirm` refuses the next step.
   lost: { backup: 'stop', proof: 'stop', maintenance: 'refuse', memberChange: 'refuse', memberReplace: 'continue' },
 } as const;
 
@@ -47,18 +46,18 @@ export interface ClusterLockOptions {
   readonly keyPrefix: string;
   readonly logger: Logger;
   readonly elected?: boolean;
-  /** Must exceed three times the longest freeze, because a frozen leader renews no lease. */
+  /** Must exceed three times the longest defragmentation pause, because a blocked leader renews no leases. */
   readonly ttlSeconds?: number;
   /**
-   * A person runs this command, so it waits for ten minutes: a daemon can begin a backup at any moment, also
-   * right after that person looked.
+   * An operator started this command, so it waits up to ten minutes for the lock. A daemon can start a backup at any
+   * time, even right after the operator checked.
    */
   readonly byHand?: boolean | undefined;
-  /** Told for which process this waits. */
+  /** Receives the holder that this process is waiting for. */
   readonly progress?: JobContext['progress'];
 }
 
-/** For the planner of maintenance. */
+/** The state of the lock, as the maintenance planner needs it. */
 export interface LockState {
   readonly state: 'held' | 'without' | 'elsewhere' | 'unasked';
   readonly detail: string | undefined;
@@ -74,17 +73,12 @@ export class ClusterLock {
   #waitedFor: string | undefined;
   #state: LockState;
 
-  /**
-   * @param coordination undefined = switched off in the configuration: every work continues without
-   *   the lock
-   */
+  /** @param coordination undefined if coordination is disabled: every operation then continues without the lock */
   constructor(coordination: Pick<Coordination, 'lock'> | undefined, options: ClusterLockOptions) {
     this.#coordination = coordination;
     this.#options = options;
     const [state, detail] =
-      coordination === undefined
-        ? (['without', 'coordination between daemons is switched off'] as const)
-        : (['unasked', undefined] as const);
+      coordination === undefined ? (['without', 'coordination between daemons is disabled'] as const) : (['unasked', undefined] as const);
     this.#state = { state, detail, elected: options.elected ?? false };
   }
 
@@ -92,22 +86,22 @@ export class ClusterLock {
     return this.#state;
   }
 
-  /** Why the work continues without the lock. */
+  /** The reason why the operation continues without the lock. */
   get missing(): string | undefined {
     return this.#coordination !== undefined && this.#state.state === 'without' ? this.#state.detail : undefined;
   }
 
-  /** The last process that had the lock while this one waited. */
+  /** The last process that held the lock while this process waited. */
   get waitedFor(): string | undefined {
     return this.#waitedFor;
   }
 
-  /** Aborts where the table says `stop`. */
+  /** Aborts when the policy is `stop`. */
   get signal(): AbortSignal {
     return this.#stop.signal;
   }
 
-  /** @throws WardenError `locked`, or why etcd does not grant the lock, where the table says `refuse` */
+  /** @throws WardenError `locked`, or the reason why etcd cannot grant the lock, if the policy is `refuse` */
   async take(signal: AbortSignal): Promise<void> {
     if (this.#coordination === undefined) return;
     const { work, purpose, ttlSeconds, byHand, progress } = this.#options;
@@ -119,9 +113,9 @@ export class ClusterLock {
       if (result.outcome === 'unavailable') return this.#continueWithout(result);
       const { holder, stays } = result;
       if (policy !== 'wait' || stays === true || performance.now() > giveUpMs)
-        throw this.#refuse(`another process holds the lock of this cluster: ${holder}`, holder);
+        throw this.#refuse(`another process holds the cluster lock: ${holder}`, holder);
       this.#waitedFor = holder;
-      progress?.({ step: 'lock', message: `waiting for the lock of the cluster, which ${holder} holds` });
+      progress?.({ step: 'lock', message: `waiting for the cluster lock, held by ${holder}` });
       await sleep(POLL_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
     }
   }
@@ -131,21 +125,21 @@ export class ClusterLock {
     if (this.#coordination === undefined) return;
     if (this.#lock === undefined) return this.take(signal);
     const holder = this.#takenBy ?? (await this.#askHolder(this.#lock, signal));
-    if (holder !== undefined) throw this.#refuse(`the lock of this cluster was lost and ${holder} holds it now`, holder);
-    if (!this.#lock.held) throw this.#refuse('the lock of this cluster was lost', undefined);
+    if (holder !== undefined) throw this.#refuse(`the cluster lock was lost and is now held by ${holder}`, holder);
+    if (!this.#lock.held) throw this.#refuse('the cluster lock was lost', undefined);
   }
 
   /**
-   * The lock and the members are looked for separately, and a member that comes in between can
-   * change which cluster has the majority.
-   * @throws WardenError `cluster-ids-disagree` when the lock is in another cluster
+   * The lock and the probe select their cluster independently. A member that comes up in between can change which
+   * cluster has the majority.
+   * @throws WardenError `cluster-ids-disagree` if the lock is in a different cluster
    */
   requireCluster(clusterId: bigint): void {
     const own = this.#lock?.clusterId;
     if (own === undefined || own === clusterId) return;
     throw new WardenError(
       'cluster-ids-disagree',
-      `the lock was taken in cluster ${hex(own)}, but most endpoints now belong to ${hex(clusterId)}`,
+      `the lock was acquired in cluster ${hex(own)}, but a majority of the endpoints now belong to ${hex(clusterId)}`,
       { hint: OTHER_CLUSTER_HINT },
     );
   }
@@ -153,7 +147,9 @@ export class ClusterLock {
   async release(): Promise<void> {
     await this.#lock
       ?.release()
-      .catch((error: unknown) => this.#options.logger.warn({ err: asError(error) }, 'cannot release the lock; it ends with its lease'));
+      .catch((error: unknown) =>
+        this.#options.logger.warn({ err: asError(error) }, 'cannot release the cluster lock; it will expire with its lease'),
+      );
   }
 
   #hold(lock: Lock): void {
@@ -161,12 +157,12 @@ export class ClusterLock {
     this.#state = { ...this.#state, state: 'held', detail: undefined };
     lock.onLost((holder) => {
       this.#takenBy = holder;
-      this.#options.logger.warn({ heldByOther: holder }, 'lost the lock of the cluster');
-      // A lost lock alone is no reason to cut a snapshot.
+      this.#options.logger.warn({ heldByOther: holder }, 'lost the cluster lock');
+      // Losing the lock does not by itself justify aborting a snapshot.
       if (holder !== undefined && POLICIES.lost[this.#options.work] === 'stop')
         this.#stop.abort(
-          new WardenError('locked', `the lock of this cluster was lost and ${holder} holds it now`, {
-            hint: 'the other process continues; this one has published nothing',
+          new WardenError('locked', `the cluster lock was lost and is now held by ${holder}`, {
+            hint: 'the other process continues; this process has not published anything',
           }),
         );
     });
@@ -175,25 +171,29 @@ export class ClusterLock {
   #continueWithout({ code, reason, elected }: Extract<LockResult, { outcome: 'unavailable' }>): void {
     const policy = POLICIES[EVENTS[code] ?? 'noAnswer'][this.#options.work];
     if (policy === 'refuse')
-      throw new WardenError(code, `cannot take the lock of this cluster: ${reason}`, { hint: HINTS[code] ?? WITHOUT_HINT });
+      throw new WardenError(code, `cannot acquire the cluster lock: ${reason}`, { hint: HINTS[code] ?? WITHOUT_HINT });
     if (policy === 'elected' && elected !== undefined && !this.#state.elected) {
       this.#state = { ...this.#state, state: 'elsewhere', detail: elected };
-      throw new WardenError('locked', `etcd grants no lock while NOSPACE is armed, and another daemon is elected: ${elected}`, {
-        hint: 'that daemon cures the cluster, unless a rule or its configuration forbids it: `etcd-warden status` tells. To act here meanwhile, add --no-coordinate',
-      });
+      throw new WardenError(
+        'locked',
+        `etcd cannot grant the lock while NOSPACE is active, and another daemon is the active daemon: ${elected}`,
+        {
+          hint: 'that daemon runs the NOSPACE recovery, unless a rule or its configuration prevents it; check with `etcd-warden status`. To proceed from here anyway, add --no-coordinate',
+        },
+      );
     }
     if (this.#state.state !== 'without')
       this.#options.logger.warn({ reason, error: { code, message: reason } }, LOG_MESSAGES.continuingWithoutLock);
     this.#state = { ...this.#state, state: 'without', detail: reason };
   }
 
-  /** When most endpoints now belong to another cluster, the lock protects nothing any more. */
+  /** The lock no longer protects anything once a majority of the endpoints belong to a different cluster. */
   async #askHolder(lock: Lock, signal: AbortSignal): Promise<string | undefined> {
     try {
       return await lock.heldByOther(signal);
     } catch (error) {
       if (!fromOtherCluster(error)) throw error;
-      throw this.#refuse(`the lock of this cluster was lost: ${error.message}`, error.message, error);
+      throw this.#refuse(`the cluster lock was lost: ${error.message}`, error.message, error);
     }
   }
 
@@ -201,7 +201,7 @@ export class ClusterLock {
     this.#state = { ...this.#state, state: 'elsewhere', detail };
     const key = `${this.#options.keyPrefix.replace(/\/+$/, '')}/lock`;
     return new WardenError('locked', message, {
-      hint: `wait until it ends; \`etcd-warden status\` shows more. The lock of a dead process ends with its lease. Only a lock that a person wrote stays for ever; \`${command('etcdctl', 'del', key)}\` removes it`,
+      hint: `wait until the lock is released; \`etcd-warden status\` shows details. The lock of a dead process expires with its lease. Only a manually written lock never expires; remove it with \`${command('etcdctl', 'del', key)}\``,
       cause,
     });
   }
@@ -215,10 +215,10 @@ const EVENTS: Partial<Record<WardenError['code'], 'noSpace' | 'corrupt' | 'noPer
   'separate-clusters': 'otherCluster',
 };
 
-const WITHOUT_HINT = 'nothing was changed. If no other process works on this cluster, add --no-coordinate';
+const WITHOUT_HINT = 'nothing was changed. If no other process is operating on this cluster, add --no-coordinate';
 const HINTS: Partial<Record<WardenError['code'], string>> = {
-  // Without coordination etcd would refuse the next call for the same reason.
-  'permission-denied': 'use a user with the root role; the work itself needs that role too',
+  // With --no-coordinate, etcd would deny the next call for the same reason.
+  'permission-denied': 'use a user with the root role; the operation itself also needs that role',
   'cluster-ids-disagree': OTHER_CLUSTER_HINT,
   'separate-clusters': SEPARATE_HINT,
 };

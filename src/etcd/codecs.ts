@@ -1,4 +1,4 @@
-/** The calls to etcd. For Snapshot see snapshot-call.ts, for a range of many keys range-page.ts. */
+/** Codecs for the etcd RPCs. See snapshot-call.ts for Snapshot, and range-page.ts for ranges of many keys. */
 import { create, type DescMessage, fromBinary, type MessageInitShape, type MessageShape, toBinary } from '@bufbuild/protobuf';
 import type { Codec } from './channel.ts';
 import * as rpc from './proto/rpc_pb.ts';
@@ -22,7 +22,7 @@ export const COMPACT = codec('KV/Compact', rpc.CompactionRequestSchema, rpc.Comp
 export const LEASE_GRANT = codec('Lease/LeaseGrant', rpc.LeaseGrantRequestSchema, rpc.LeaseGrantResponseSchema);
 export const LEASE_REVOKE = codec('Lease/LeaseRevoke', rpc.LeaseRevokeRequestSchema, rpc.LeaseRevokeResponseSchema);
 export const LEASE_KEEP_ALIVE = codec('Lease/LeaseKeepAlive', rpc.LeaseKeepAliveRequestSchema, rpc.LeaseKeepAliveResponseSchema);
-/** For a watch that lasts, see watch-call.ts. */
+/** See watch-call.ts for long-lived watches. */
 export const WATCH: Codec<MessageInitShape<typeof rpc.WatchRequestSchema>, WatchAnswer> = {
   path: '/etcdserverpb.Watch/Watch',
   encode: encoder(rpc.WatchRequestSchema),

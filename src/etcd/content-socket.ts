@@ -1,6 +1,6 @@
 /**
- * A connection for node:http2 that takes the content of its only stream past it. For each frame of 16 KiB,
- * node:http2 creates a buffer and several other objects; here one buffer serves for all reads.
+ * A socket for node:http2 that delivers the DATA payload of its only stream directly, bypassing node:http2. node:http2
+ * allocates a buffer and several other objects for each 16 KiB frame; this socket reuses its read buffers.
  */
 import { connect as connectTcp, isIP, type OnReadOpts, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
@@ -10,23 +10,23 @@ import { createFrameSplitter, encodeWindowUpdates } from './data-frames.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { TlsMaterial } from './tls.ts';
 
-/** Three of them take turns. They fit into a processor's cache. */
+/** Three buffers of this size are used in rotation. They fit in the CPU cache. */
 const BUFFER_BYTES = 256 * 1024;
 const BUFFERS = 3;
-/** No read gets less. It is also the most that Node decrypts before it looks whether it should stop. */
+/** The minimum space for a read. It is also the most that Node decrypts before it checks whether to pause. */
 const LEAST_ROOM = 64 * 1024;
-/** The server may send more after each of these: a quarter of its window (http2-call.ts). */
+/** A window update is sent after this many bytes: a quarter of the flow control window (http2-call.ts). */
 const UPDATE_BYTES = 2 * 1024 * 1024;
 
 export interface ContentSink {
-  /** A view that is valid until it returns. */
+  /** Receives a view that is valid only until the call returns. */
   content(bytes: Buffer): void;
   /**
-   * With this function, views are valid until it returns. It is called after one or more reads. If it holds the
-   * socket, they stay valid until `release`.
+   * Called after one or more reads. If it is set, views stay valid until it returns. If it holds the socket, they stay
+   * valid until `release`.
    */
   readonly turnEnds?: (() => void) | undefined;
-  /** How long to wait after a read that brought little content, ms. More comes at once then, for fewer system calls. */
+  /** The delay after a small read, in milliseconds. It batches incoming data, which saves system calls. */
   readonly restMs?: number | undefined;
 }
 
@@ -43,7 +43,7 @@ export class ContentSocket extends Duplex {
   #afterTurn: (() => void) | undefined;
 
   constructor(endpoint: Endpoint, tls: TlsMaterial, sink: ContentSink) {
-    // node:http2 ends what it has sent before it destroys the connection.
+    // node:http2 ends the writable side before it destroys the connection.
     super({ allowHalfOpen: true });
     this.#sink = sink;
     let owed = 0;
@@ -76,7 +76,7 @@ export class ContentSocket extends Duplex {
           setImmediate(() => this.#endTurn());
         }
         if (sink.restMs !== undefined && hasContent && length < LEAST_ROOM) this.#rest ??= setTimeout(() => this.#wakeUp(), sink.restMs);
-        // Node may call back again after it was told to stop.
+        // Node may call back again after it was asked to pause.
         this.#stopped ||= this.#held || this.#rest !== undefined || !hasRoom;
         return !this.#stopped;
       },
@@ -88,7 +88,7 @@ export class ContentSocket extends Duplex {
     this.#socket.on('close', () => this.destroy());
   }
 
-  /** If the last turn is still held, this one waits for its release. */
+  /** If the previous turn is still held, this turn waits for its release. */
   #endTurn(): void {
     if (this.#held) {
       this.#turn = 'late';
@@ -120,10 +120,7 @@ export class ContentSocket extends Duplex {
     return this.#held;
   }
 
-  /**
-   * Reads no more, other frames included, after at most one read: a holder that lets go before it comes costs no
-   * system call.
-   */
+  /** Stops reading, including control frames, after at most one more read. Releasing before that read costs no system call. */
   hold(): void {
     this.#held = true;
   }
@@ -135,17 +132,17 @@ export class ContentSocket extends Duplex {
     else if (this.#turn === 'none') this.#read();
   }
 
-  /** Calls back when the sink has had all content that arrived until now. */
+  /** Calls back once the sink has received all content that has arrived so far. */
   afterTurn(then: () => void): void {
     if (this.#turn === 'none') then();
     else this.#afterTurn = then;
   }
 
   override _read(): void {
-    // Other frames are few and small, so they do not wait for the reader.
+    // Control frames are few and small, so they need no backpressure.
   }
 
-  /** Gets all frames of one turn together, so that no window update comes between the parts of a frame. */
+  /** Writes all frames of one turn together, so that a window update never splits a frame. */
   override _writev(chunks: { readonly chunk: Buffer }[], callback: (error?: Error | null) => void): void {
     this.#socket.write(Buffer.concat(chunks.map(({ chunk }) => chunk)), callback);
   }
@@ -161,18 +158,18 @@ export class ContentSocket extends Duplex {
   }
 }
 
-/** Where reads go: never over bytes that are still in use. */
+/** The pool of read buffers. It never overwrites bytes that are still in use. */
 class ReadMemory {
   readonly #buffers = Array.from({ length: BUFFERS }, () => Buffer.allocUnsafeSlow(BUFFER_BYTES));
   readonly #inUse = this.#buffers.map(() => false);
   #current = 0;
   #at = 0;
 
-  /** Node asks for the place of the next read at the end of each, also when it should stop. */
+  /** Node requests the buffer for the next read at the end of each read, even when it should pause. */
   next(): Uint8Array {
     if (this.#isFull) {
       const free = this.#inUse.indexOf(false);
-      // Node decrypts several records before it looks whether it should stop.
+      // Node decrypts several TLS records before it checks whether to pause.
       if (free === -1) return Buffer.allocUnsafeSlow(LEAST_ROOM);
       this.#current = free;
       this.#at = 0;
@@ -180,7 +177,7 @@ class ReadMemory {
     return this.#buffers[this.#current]!.subarray(this.#at);
   }
 
-  /** @returns whether there is room for more than the next read */
+  /** @returns whether there is space for more than the next read */
   take(buffer: Uint8Array, length: number, isKept: boolean): boolean {
     if (buffer.buffer !== this.#buffers[this.#current]!.buffer) return false;
     this.#at = buffer.byteOffset + length;

@@ -1,8 +1,8 @@
 /**
- * Sends calls that any member may answer to one endpoint after the other, until one can. Only
- * members of one cluster get them: the one that also counts for a look, chosen at the first call and
- * then kept, because an agreement counts only there. It asks silent endpoints again from
- * time to time, so that they can be used, or can outvote the choice.
+ * A failover client for calls that any member can serve: it tries one endpoint after another until one succeeds. Calls
+ * go only to the cluster that a probe would also select. That cluster is chosen at the first call and then kept,
+ * because a lock or an election is valid only there. Unreachable endpoints are retried periodically, so that they can
+ * be used or can outvote the choice.
  */
 import { asError, WardenError } from '../errors.ts';
 import { silentLogger, type Logger } from '../telemetry/logger.ts';
@@ -19,17 +19,17 @@ import type { ClusterAccess } from './types.ts';
 export type { Attempt } from './coordination-link.ts';
 
 export interface CoordinationClientOptions {
-  /** Longest reply. gRPC's own limit of 4 MiB suffices for coordination, but not for values. */
+  /** The maximum response size. gRPC's default of 4 MiB is enough for coordination, but not for values. */
   readonly maxReplyBytes?: number | undefined;
-  /** Of a caller that looked already; otherwise the endpoints vote. */
+  /** Set by a caller that has already probed the cluster. Otherwise the endpoints vote. */
   readonly clusterId?: bigint | undefined;
   readonly logger?: Logger | undefined;
 }
 
 export interface RunOptions {
-  /** Milliseconds for one attempt; default: the request timeout. */
+  /** The timeout of one attempt. Defaults to the request timeout. */
   readonly timeoutMs?: number | undefined;
-  /** The cluster where the caller holds something. */
+  /** The cluster in which the caller holds a lock or lease. */
   readonly clusterId?: bigint | undefined;
 }
 
@@ -38,7 +38,7 @@ interface Round {
   readonly signal: AbortSignal | undefined;
   readonly clusterId: bigint;
   readonly attemptMs: number;
-  /** Date.now() at the end of the pass. */
+  /** The deadline of the round, as a Date.now() value. */
   readonly end: number;
 }
 
@@ -52,20 +52,20 @@ const MOVE_ON = new Set([
   'learner',
   'cluster-ids-disagree',
 ]);
-/** Milliseconds between two questions to a silent endpoint. */
+/** The minimum interval between two requests to an unreachable endpoint. */
 const ASK_AGAIN_MS = 5_000;
-/** A member that restarts still votes for so long. Otherwise a stray beside it would get the majority. */
+/** A restarting member keeps its vote for this long. Otherwise a stray endpoint could win the majority. */
 const REMEMBERED_MS = 5 * 60_000;
 
 export class CoordinationClient {
   readonly #access: ClusterAccess;
   readonly #logger: Logger;
-  /** Given by the caller, without a vote. */
+  /** The cluster ID that the caller specified. No vote is held then. */
   readonly #given: bigint | undefined;
   #chosen: bigint | undefined;
-  /** The endpoint that answered last comes first. */
+  /** The endpoint that responded last comes first. */
   #links: readonly Link[];
-  /** Answers that are known to come from one etcd. */
+  /** Identities that are known to belong to the same etcd cluster. */
   readonly #together = new WeakSet<Claim>();
   readonly #told = new Set<string>();
 
@@ -78,10 +78,10 @@ export class CoordinationClient {
   }
 
   /**
-   * Runs an operation at the first endpoint that can, within twice the request timeout. The
-   * operation may be repeated after an unclear failure, so a repetition must not change the result.
-   * @throws WardenError the error of the last endpoint; `cluster-ids-disagree` when no cluster has
-   *   a majority, or another one than before; `separate-clusters`
+   * Runs an operation at the first endpoint that can serve it, within twice the request timeout. The operation may be
+   * retried after an ambiguous failure, so it must be idempotent.
+   * @throws WardenError the error of the last endpoint; `cluster-ids-disagree` if no cluster has a majority, or a
+   *   different one than before; `separate-clusters`
    */
   async run<T>(
     what: string,
@@ -97,8 +97,8 @@ export class CoordinationClient {
     if (this.#given === undefined) await this.#refuseSeparate(clusterId, signal);
     this.#askAgain();
     this.#tellStrays(clusterId);
-    // During an election all endpoints refuse, and so does one that is cut off: try the others
-    // before waiting.
+    // All endpoints reject calls during a raft election, but so does a single partitioned member. Try the other
+    // endpoints before waiting.
     const patience = { timeoutMs: end - Date.now(), signal };
     return throughElections(patience, () => this.#around({ what, signal, clusterId, attemptMs, end }, operation));
   }
@@ -115,21 +115,21 @@ export class CoordinationClient {
       } catch (error) {
         const known =
           error instanceof WardenError ? error : new WardenError('etcd-failed', `${what}: ${asError(error).message}`, { cause: error });
-        // An error of a cluster member says more than a stray, and a refusal during an election says most.
+        // A member's error is more informative than a stray endpoint's, and a rejection during an election is the most informative.
         if (failure === undefined || (known.code !== 'cluster-ids-disagree' && !refusedForNow(failure))) failure = known;
         if (!MOVE_ON.has(known.code)) break;
-        // The next call should not wait for a silent endpoint first.
+        // The next call should not try an unreachable endpoint first.
         this.#links = [...this.#links.filter((one) => one !== link), link];
-        // The caller gave up before the other endpoints were asked, so their order stays.
+        // The caller aborted before the other endpoints were tried, so their order is unchanged.
         if (signal?.aborted === true) break;
       }
     }
-    throw failure ?? this.#noneLeft(clusterId) ?? new WardenError('timeout', `${what} did not end in time`);
+    throw failure ?? this.#noneLeft(clusterId) ?? new WardenError('timeout', `${what} timed out`);
   }
 
   /**
    * Checks that an endpoint belongs to the cluster.
-   * @throws WardenError `cluster-ids-disagree`, or why it does not answer
+   * @throws WardenError `cluster-ids-disagree`, or the reason why the endpoint does not respond
    */
   async admit(endpoint: string, signal: AbortSignal | undefined): Promise<void> {
     const clusterId = await this.#cluster(this.#access.requestTimeoutMs, signal);
@@ -139,7 +139,7 @@ export class CoordinationClient {
     if (identity.clusterId !== clusterId) throw strayError(this.#access.name, identity, clusterId);
   }
 
-  /** The endpoints vote again at the next call. Only for callers that hold nothing in the present cluster. */
+  /** Makes the endpoints vote again at the next call. Only for callers that hold nothing in the current cluster. */
   chooseAgain(): void {
     this.#chosen = undefined;
   }
@@ -152,7 +152,7 @@ export class CoordinationClient {
     if (this.#given !== undefined) return this.#given;
     if (this.#chosen === undefined) {
       const clusterId = await this.#vote(timeoutMs, signal);
-      // Several calls may have asked at once: the first answer decides for all.
+      // Several calls may have started a vote concurrently. The first result applies to all.
       this.#chosen ??= clusterId;
     }
     const now = majorityOf(this.#remembered());
@@ -160,7 +160,7 @@ export class CoordinationClient {
     return this.#chosen;
   }
 
-  /** Waits for silent endpoints only while they could change the result. */
+  /** Waits for unresponsive endpoints only while they could change the result. */
   async #vote(timeoutMs: number, signal: AbortSignal | undefined): Promise<bigint> {
     const failures = await this.#askAll(timeoutMs, signal, () => {
       const answers = distinct(this.#remembered());
@@ -190,7 +190,7 @@ export class CoordinationClient {
     for (const claim of claims) this.#together.add(claim);
   }
 
-  /** Asks all endpoints without an identity at once, until `enough`. @returns the failures */
+  /** Queries all unidentified endpoints concurrently, until `enough` returns true. @returns the failures */
   async #askAll(timeoutMs: number, signal: AbortSignal | undefined, enough: () => boolean): Promise<readonly Error[]> {
     const failures: Error[] = [];
     const met = Promise.withResolvers<void>();
@@ -205,7 +205,7 @@ export class CoordinationClient {
       });
       await Promise.race([met.promise, Promise.all(asked)]);
     });
-    if (signal?.aborted === true) throw interruption(signal, `asking the members of ${this.#access.name}`);
+    if (signal?.aborted === true) throw interruption(signal, `querying the members of ${this.#access.name}`);
     return failures;
   }
 
@@ -222,7 +222,7 @@ export class CoordinationClient {
     return [...known, ...this.#links.filter(({ present }) => present === undefined)];
   }
 
-  /** For the next call. */
+  /** Retries unidentified endpoints in the background, so that the next call can use them. */
   #askAgain(): void {
     for (const link of this.#links) {
       if (link.present !== undefined || link.sinceAskedMs < ASK_AGAIN_MS) continue;
@@ -238,23 +238,23 @@ export class CoordinationClient {
       const key = JSON.stringify(fields);
       if (this.#told.has(key)) continue;
       this.#told.add(key);
-      this.#logger.warn(fields, 'ignoring an endpoint, because it belongs to another cluster');
+      this.#logger.warn(fields, 'ignoring an endpoint that belongs to a different cluster');
     }
   }
 
   #moved(from: bigint, to: bigint): WardenError {
     return new WardenError(
       'cluster-ids-disagree',
-      `most endpoints of ${this.#access.name} now belong to cluster ${hex(to)}, not to ${hex(from)} as before`,
-      { hint: '`etcd-warden status` shows the cluster of each endpoint; if the new one is right, run the command again' },
+      `a majority of the endpoints of ${this.#access.name} now belong to cluster ${hex(to)} instead of ${hex(from)}`,
+      { hint: '`etcd-warden status` shows the cluster of each endpoint; if the new cluster is correct, rerun the command' },
     );
   }
 
-  /** Undefined while an endpoint may still belong to the cluster. */
+  /** Returns undefined while any endpoint may still belong to the cluster. */
   #noneLeft(clusterId: bigint): WardenError | undefined {
     const strays = this.#links.flatMap(({ present }) => (present === undefined || present.clusterId === clusterId ? [] : [present]));
     if (strays.length < this.#links.length) return undefined;
-    const who = strays.map((one) => `${one.endpoint} to ${hex(one.clusterId)}`).join(', ');
+    const who = strays.map((one) => `${one.endpoint} belongs to ${hex(one.clusterId)}`).join(', ');
     return new WardenError('cluster-ids-disagree', `no endpoint of ${this.#access.name} belongs to cluster ${hex(clusterId)}: ${who}`, {
       hint: OTHER_CLUSTER_HINT,
     });

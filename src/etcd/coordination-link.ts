@@ -1,7 +1,7 @@
 /**
- * The connection of coordination to one endpoint. The member behind it must name its cluster before
- * anything else is sent, and again after each break: the address may lead to a stray, such as a
- * member that was restored alone. A lock there protects nothing.
+ * The failover client's connection to one endpoint. The member must report its cluster ID before anything else is sent,
+ * and again after each disconnect. The address may lead to a foreign member, such as one that was restored alone, and a
+ * lock there protects nothing.
  */
 import { Client, connectivityState, credentials as grpcCredentials, status as Code } from '@grpc/grpc-js';
 import type { SecureContext } from 'node:tls';
@@ -21,7 +21,7 @@ import { within } from './time-limit.ts';
 import type { ClusterAccess } from './types.ts';
 import { parseHeader } from './watch-parser.ts';
 
-/** Calls to one member, which all end with the attempt. */
+/** Calls to one member. They all share the deadline of the attempt. */
 export interface Attempt {
   readonly clusterId: bigint;
   readonly call: <Request, Reply>(codec: Codec<Request, Reply>, request: Request) => Promise<Reply>;
@@ -37,12 +37,12 @@ export interface LinkCall {
   readonly what: string;
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
-  /** Nothing is sent to members of other clusters. */
+  /** Nothing is sent to members of a different cluster. */
   readonly clusterId: bigint;
 }
 
 interface AttemptLimits extends Pick<LinkCall, 'clusterId' | 'signal'> {
-  /** By Date.now(). */
+  /** The deadline, as a Date.now() value. */
   readonly end: number;
   readonly token: string | undefined;
 }
@@ -51,15 +51,15 @@ interface Live {
   readonly client: Client;
   readonly context: SecureContext | undefined;
   broken: number;
-  /** Undefined until the member answers, and after each break. */
+  /** Undefined until the member responds, and after each disconnect. */
   identity: Claim | undefined;
-  /** Another cluster answered on this connection, which ends it. */
+  /** Set when a different cluster responded on this connection, which closes the connection. */
   foreign: Identity | undefined;
 }
 
 export class Link {
   readonly endpoint: Endpoint;
-  /** The last answer, and its time by performance.now(). The connection may have broken since. */
+  /** The last reported identity and its performance.now() time. The connection may have dropped since. */
   last: { readonly identity: Identity; readonly atMs: number } | undefined;
   readonly #access: ClusterAccess;
   readonly #credentials: Credentials;
@@ -84,7 +84,7 @@ export class Link {
     return performance.now() - this.#askedMs;
   }
 
-  /** Asks the member for its ids, once for all callers. */
+  /** Requests the member's cluster ID and member ID. Concurrent callers share one request. */
   identify(signal: AbortSignal | undefined): Promise<Claim> {
     this.#asking ??= this.#ask()
       .catch((error: unknown) => {
@@ -95,10 +95,10 @@ export class Link {
       .finally(() => {
         this.#asking = undefined;
       });
-    return abortable(this.#asking, signal, `asking who is at ${this.endpoint.url}`);
+    return abortable(this.#asking, signal, `identifying the member at ${this.endpoint.url}`);
   }
 
-  /** @throws WardenError `cluster-ids-disagree` when a member of another cluster answers */
+  /** @throws WardenError `cluster-ids-disagree` if a member of a different cluster responds */
   async call<T>({ what, timeoutMs, signal, clusterId }: LinkCall, operation: (attempt: Attempt) => Promise<T>): Promise<T> {
     const end = Date.now() + timeoutMs;
     const context = { endpoint: this.endpoint.url, method: what, user: this.#access.user, signal, deadlineMs: timeoutMs };
@@ -117,13 +117,13 @@ export class Link {
     try {
       return await within(timeoutMs, signal, attempt);
     } catch (error) {
-      // TCP may need 15 minutes to notice a dead connection, so do not wait for this one again.
+      // TCP may take 15 minutes to detect a dead connection, so do not reuse this one.
       if (error instanceof WardenError && BREAKS.has(error.code) && signal?.aborted !== true) this.drop();
       throw error;
     }
   }
 
-  /** Whether the member answers a linearizable read, which proves that it takes part in a quorum. */
+  /** Whether the member serves a linearizable read, which proves that it is part of a quorum. */
   async agrees(call: LinkCall): Promise<boolean> {
     try {
       await this.call(call, (attempt) => attempt.call(RANGE_PAGE, { key: Buffer.from('health'), limit: 1n, keysOnly: true }));
@@ -147,7 +147,7 @@ export class Link {
 
   async #admit(clusterId: bigint, signal: AbortSignal): Promise<Live> {
     const live = this.#connected();
-    // Only a break lets another member answer.
+    // A different member can respond only after a disconnect.
     const identity = live.identity ?? (await this.identify(signal));
     if (identity.clusterId !== clusterId) throw strayError(this.#access.name, identity, clusterId);
     return this.#connected();
@@ -161,7 +161,7 @@ export class Link {
     for (let again = false; ; again = true) {
       const live = this.#connected();
       const { broken } = live;
-      // Older releases answer without a login, which may be impossible without quorum.
+      // Older releases respond without authentication, which may be impossible without quorum.
       const reply = await this.#credentials.authenticated(this.endpoint, { signal, optional: true }, (token) =>
         callUnary(live.client, this.endpoint, STATUS, {}, { token, timeoutMs, dialTimeoutMs, signal }).catch((error: unknown) => {
           throw explainCall(error, { endpoint: url, method: 'Maintenance/Status', user, signal, deadlineMs: timeoutMs });
@@ -170,9 +170,9 @@ export class Link {
       const identity = claimOf(url, reply);
       this.last = { identity, atMs: performance.now() };
       if (live.broken === broken) live.identity = identity;
-      // Otherwise the connection broke around the answer: ask the member behind the new one.
+      // Otherwise the connection dropped during the call, so identify the member on the new connection.
       if (live === this.#live && live.identity !== undefined) return identity;
-      if (again) throw new WardenError('unreachable', `the connection to ${url} breaks again and again`);
+      if (again) throw new WardenError('unreachable', `the connection to ${url} keeps dropping`);
     }
   }
 
@@ -204,12 +204,12 @@ export class Link {
   #attempt(live: Live, { clusterId, end, signal, token }: AttemptLimits): Attempt {
     const { dialTimeoutMs } = this.#access;
     const refuseStray = (): void => {
-      if (live.foreign !== undefined) throw failure(Code.FAILED_PRECONDITION, 'another cluster answered');
+      if (live.foreign !== undefined) throw failure(Code.FAILED_PRECONDITION, 'a different cluster responded');
     };
     const requireMember = (): void => {
       refuseStray();
-      // After a break gRPC would connect to whatever member is behind the address now.
-      if (live.identity === undefined) throw failure(Code.UNAVAILABLE, 'the connection broke');
+      // After a disconnect, gRPC would reconnect to whichever member is now behind the address.
+      if (live.identity === undefined) throw failure(Code.UNAVAILABLE, 'the connection was lost');
     };
     const watched = <Request, Reply>(codec: Codec<Request, Reply>): Codec<Request, Reply> => ({
       path: codec.path,
@@ -235,11 +235,11 @@ export class Link {
     };
   }
 
-  /** Behind a proxy that forwards single calls, or after a break, another member may answer. */
+  /** A different member may respond after a disconnect, or behind a proxy that forwards individual calls. */
   #lookAt(reply: Buffer, live: Live): void {
     const header = headerOf(reply);
     const { identity } = live;
-    // After a break, the last answer before it counts.
+    // After a disconnect, compare with the last known identity.
     const expected = identity ?? this.last?.identity;
     if (header === undefined || expected === undefined || header.clusterId === expected.clusterId) return;
     live.foreign = { endpoint: this.endpoint.url, ...header };
@@ -253,14 +253,14 @@ export function strayError(name: string, { endpoint, clusterId }: Identity, expe
     'cluster-ids-disagree',
     `${endpoint} belongs to cluster ${hex(clusterId)}, but ${name} is cluster ${hex(expected)}`,
     {
-      hint: `${OTHER_CLUSTER_HINT}. Or bring that member back with \`etcd-warden member replace\``,
+      hint: `${OTHER_CLUSTER_HINT}. Or rejoin that member with \`etcd-warden member replace\``,
     },
   );
 }
 
 const BREAKS = new Set<WardenError['code']>(['unreachable', 'timeout', 'tls-failed']);
 
-/** Calls the listener each time an established connection breaks. */
+/** Calls the listener each time an established connection drops. */
 function onBreak(client: Client, listener: () => void): void {
   const channel = client.getChannel();
   const state = channel.getConnectivityState(false);
@@ -271,9 +271,9 @@ function onBreak(client: Client, listener: () => void): void {
   });
 }
 
-/** Every answer of etcd begins with a header. */
+/** Every etcd response starts with a header. */
 function headerOf(reply: Buffer): { readonly clusterId: bigint; readonly memberId: bigint } | undefined {
-  const cursor = { bytes: reply, at: 0, what: 'an answer' };
+  const cursor = { bytes: reply, at: 0, what: 'a response' };
   if (reply.length === 0 || readTag(cursor) !== ((1 << 3) | BYTES)) return undefined;
   const { clusterId, memberId } = parseHeader(readBytes(cursor));
   return clusterId === 0n ? undefined : { clusterId, memberId };

@@ -1,13 +1,10 @@
 /**
- * Several daemons with the same configuration agree through a few small keys in etcd:
- *
- *   <prefix>/lock           the lock of this cluster, see cluster-lock.ts
- *   <prefix>/leader/<name>  the daemon that serves the schedule of the cluster configured as <name>
- *   <prefix>/slots/<name>   the last served slot of that schedule, with the daemon and the backup
- *   <prefix>/identity       a random value, written once, which other etcds with the same ids lack
- *
- * Maintenance also writes <prefix>/maintenance/<name>, its record, and <prefix>/probe, a put that
- * proves writes.
+ * Daemons with the same configuration coordinate through a few small keys in etcd:
+ * - `<prefix>/lock`: the cluster lock, see cluster-lock.ts
+ * - `<prefix>/leader/<name>`: the active daemon, which runs the schedule of the cluster configured as <name>
+ * - `<prefix>/slots/<name>`: the last served slot of that schedule, with the daemon and the backup
+ * - `<prefix>/identity`: a random value, written once, that distinguishes etcd clusters with the same IDs
+ * Maintenance also writes its record to `<prefix>/maintenance/<name>`, and tests writes with a put to `<prefix>/probe`.
  */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
@@ -30,45 +27,46 @@ export type LockResult =
   | {
       readonly outcome: 'held-by-other';
       readonly holder: string;
-      /** A person wrote the key: without a lease, it never ends by itself. */
+      /** The key was written manually. It has no lease, so it never expires. */
       readonly stays?: boolean | undefined;
     }
   | {
       readonly outcome: 'unavailable';
       readonly reason: string;
       readonly code: WardenError['code'];
-      /** The elected daemon, when NOSPACE or CORRUPT is armed. */
+      /** The active daemon. Set only while NOSPACE or CORRUPT is active. */
       readonly elected?: string | undefined;
     };
 
 export interface LockOptions {
-  /**
-   * A frozen leader renews no lease: before a defragmentation, more than three times the predicted freeze.
-   */
+  /** A blocked leader renews no leases. Before a defragmentation, set this to more than three times the predicted pause. */
   readonly ttlSeconds?: number | undefined;
-  /** Wait until the other holder renews its lease, or the lease ends. */
+  /** Wait until the other holder renews its lease, or the lease expires. */
   readonly outlive?: boolean;
 }
 
-/** Undefined = the key does not exist. */
+/** A field is undefined if its key does not exist. */
 export interface Holders {
   readonly elected: Holder | undefined;
   readonly lock: Holder | undefined;
 }
 
 export interface Coordination {
-  /** Tries once. Use cluster-lock.ts, which knows what to do without the lock. */
+  /** Makes one attempt. Use cluster-lock.ts, which decides what to do without the lock. */
   lock(purpose: string, signal?: AbortSignal, options?: LockOptions): Promise<LockResult>;
   /**
-   * The daemon that leads this cluster; undefined = none.
-   * @throws WardenError when etcd cannot tell
+   * Returns the active daemon of this cluster, or undefined if there is none.
+   * @throws WardenError if the key cannot be read
    */
   elected(signal?: AbortSignal): Promise<string | undefined>;
-  /** The elected daemon and the lock holder, as stored in etcd. @throws WardenError when etcd cannot tell */
+  /** Returns the active daemon and the lock holder, as stored in etcd. @throws WardenError if the keys cannot be read */
   holders(signal?: AbortSignal): Promise<Holders>;
-  /** @param slot RFC 3339. @throws WardenError when etcd cannot tell */
+  /**
+   * @param slot an RFC 3339 timestamp
+   * @throws WardenError if the key cannot be read
+   */
   slotServed(slot: string, signal?: AbortSignal): Promise<boolean>;
-  /** Never replaces a newer slot by an older one. @throws WardenError */
+  /** Never replaces a newer slot with an older one. @throws WardenError */
   recordSlot(slot: string, id: string, signal?: AbortSignal): Promise<void>;
   /**
    * The revision at which the identity key was written; writes the key if it is missing.
@@ -81,14 +79,14 @@ export interface Coordination {
 
 export interface CoordinationOptions {
   readonly keyPrefix: string;
-  /** Default: the cluster of most endpoints that answer. */
+  /** Defaults to the cluster that a majority of the reachable endpoints belong to. */
   readonly clusterId?: bigint | undefined;
   readonly logger?: Logger | undefined;
   readonly lockTtlSeconds?: number | undefined;
   readonly leaderTtlSeconds?: number | undefined;
 }
 
-/** @throws WardenError `config-invalid` when an endpoint cannot be used. Sends nothing yet. */
+/** Sends no request yet. @throws WardenError `config-invalid` if an endpoint cannot be used */
 export function openCoordination(access: ClusterAccess, options: CoordinationOptions): Coordination {
   const { lockTtlSeconds = 30, leaderTtlSeconds = 15 } = options;
   const holder = `${hostname()} pid ${process.pid} ${randomBytes(3).toString('hex')}`;
@@ -106,7 +104,7 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
     signal?: AbortSignal,
     { ttlSeconds = lockTtlSeconds, outlive = false }: LockOptions = {},
   ): Promise<LockResult> {
-    // Two locks of one process exclude each other too.
+    // Two locks in the same process also exclude each other.
     const own = { ...value(purpose), holder: `${holder} ${randomBytes(3).toString('hex')}` };
     const key = new LeasedKey(client, `${prefix}/lock`, own, ttlSeconds);
     let acquired = await key.acquire(signal);
@@ -123,8 +121,8 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
     try {
       const leader = await elected(signal);
       const alarm = code === 'no-space' ? 'NOSPACE' : 'CORRUPT';
-      // acquire() read the key before it asked for a lease, so no other process holds the lock.
-      const reason = `${alarm} is armed, so etcd grants no lease; no process holds the lock, elected daemon: ${leader ?? 'none'}`;
+      // acquire() read the key before it requested a lease, so no other process holds the lock.
+      const reason = `${alarm} is active, so etcd grants no leases; no process holds the lock, active daemon: ${leader ?? 'none'}`;
       return { outcome: 'unavailable', reason, code, elected: leader };
     } catch (error) {
       if (!(error instanceof WardenError) || signal?.aborted === true) throw error;
@@ -157,7 +155,7 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
       return campaign;
     },
     close: async () => {
-      // Without quorum nothing can be released; the leases end by themselves.
+      // Nothing can be released without quorum. The leases then expire.
       await Promise.allSettled([...[...held].map((one) => one.release()), ...[...campaigns].map((one) => one.resign())]);
       client.close();
     },
@@ -165,8 +163,8 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
 }
 
 /**
- * Every etcd that was started with its defaults has the same cluster id and member id; the revision
- * of this key differs. A copy of a cluster has the key too, so the key is never the only proof.
+ * All etcd instances started with default settings have the same cluster ID and member ID, but the revision of this key
+ * differs. A copy of a cluster has the key too, so the key alone never proves identity.
  */
 async function identityRevision(client: CoordinationClient, key: string, signal: AbortSignal | undefined): Promise<bigint> {
   return client.run(`reading ${key}`, signal, async (attempt) => {

@@ -1,9 +1,8 @@
 /**
- * The TLS files and the login, shared by all clients of one cluster. A token is valid on every
- * member, so all endpoints share one. Only an endpoint that belongs to another cluster gets its own.
- *
- * The password goes to configured endpoints only. An address from the member list gets a token over
- * verified TLS, or after it has shown without one that it belongs to the cluster.
+ * The TLS files and the auth token, shared by all clients of one cluster. A token is valid on every member, so all
+ * endpoints share one. Only an endpoint of a different cluster gets its own token.
+ * The password is sent only to configured endpoints. An address from the member list gets a token only over verified
+ * TLS, or after it has proved without a token that it belongs to the cluster.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../errors.ts';
@@ -16,15 +15,15 @@ import { sharesLog } from './same-log.ts';
 import { TlsMaterial } from './tls.ts';
 import type { ClusterAccess } from './types.ts';
 
-/** Ask the next endpoint for a login when the previous one has been silent for so long. */
+/** Authentication moves on to the next endpoint if the previous one has not responded for this long. */
 const LOGIN_STAGGER_MS = 1_000;
-/** Without quorum each login takes its whole deadline, and one job asks several times. */
+/** The failure is cached because without quorum each authentication runs into its timeout, and one job makes several. */
 const NO_QUORUM_REMEMBERED_MS = 5_000;
-/** How long it counts that a found address belongs to the cluster, or has not shown it: another machine may get the address. */
+/** How long the membership check of a discovered address is cached. The address may be reassigned to a different host. */
 const SHOWN_REMEMBERED_MS = 60_000;
 const NOT_SHOWN_REMEMBERED_MS = 10_000;
 
-/** By access object, so that all clients of a job log in once. */
+/** Keyed by access object, so that all clients of a job authenticate only once. */
 const known = new WeakMap<ClusterAccess, Credentials>();
 
 /** @throws WardenError `config-invalid` */
@@ -39,24 +38,24 @@ export function credentialsOf(access: ClusterAccess): Credentials {
 
 export interface LoginOptions {
   readonly signal: AbortSignal | undefined;
-  /** Without quorum no login is possible: call without a token then. */
+  /** If true, call without a token when authentication is impossible because quorum is lost. */
   readonly optional: boolean;
 }
 
 export class Credentials {
-  /** In order, without duplicates. */
+  /** The endpoints in configured order, without duplicates. */
   readonly endpoints: readonly Endpoint[];
   readonly tls: TlsMaterial;
   readonly #access: ClusterAccess;
-  /** The only ones that get the password. */
+  /** Only these endpoints receive the password. */
   readonly #configured: readonly Endpoint[];
-  /** Undefined also when authentication is off. */
+  /** Also undefined when authentication is disabled. */
   #token: string | undefined;
   #loggedIn = false;
   #login: Promise<string | undefined> | undefined;
-  /** By URL: the tokens of endpoints that refused the shared one. */
+  /** The tokens of endpoints that rejected the shared token, by URL. */
   readonly #own = new Map<string, Promise<string | undefined>>();
-  /** By URL: whether an address from the member list belongs to the cluster, and until when that counts. */
+  /** By URL: whether an address from the member list belongs to the cluster, and when that result expires. */
   readonly #shown = new Map<string, { readonly belongs: Promise<boolean>; until: number }>();
   #undecided: { readonly error: WardenError; readonly until: number } | undefined;
 
@@ -78,10 +77,10 @@ export class Credentials {
   }
 
   /**
-   * Calls `attempt` with a token. A refused token is replaced once, because tokens expire and a
-   * restarted member forgets them. If the endpoint refuses the new token too, it may belong to
-   * another cluster, and gets a login of its own.
-   * @throws WardenError the error of the last attempt, or of the login
+   * Calls `attempt` with a token. A rejected token is replaced once, because tokens expire and a member loses them when
+   * it restarts. If the endpoint also rejects the new token, it may belong to a different cluster, so it is
+   * authenticated separately.
+   * @throws WardenError the error of the last attempt, or the authentication error
    */
   async authenticated<T>(at: Endpoint, options: LoginOptions, attempt: (token: string | undefined) => Promise<T>): Promise<T> {
     const { signal } = options;
@@ -103,21 +102,21 @@ export class Credentials {
   }
 
   /**
-   * A token that may have expired; undefined when none is needed.
-   * @throws WardenError the error of the login; `refused` when the address may have no token
+   * Returns a token that may have expired, or undefined if none is needed.
+   * @throws WardenError the authentication error; `refused` if the address must not receive a token
    */
   async tokenAt(at: Endpoint, { signal, optional }: LoginOptions): Promise<string | undefined> {
     if (!this.#mayHaveSecrets(at)) return undefined;
     try {
       const own = this.#own.get(at.url);
-      if (own !== undefined) return await abortable(own, signal, 'the login');
+      if (own !== undefined) return await abortable(own, signal, 'authentication');
       const token = this.#loggedIn ? this.#token : await this.#logInOnce(signal);
       if (token !== undefined) await this.#requireOurs(at, signal);
       return token;
     } catch (error) {
       const code = error instanceof WardenError ? error.code : undefined;
       if (optional && (code === 'login-needs-quorum' || code === 'refused')) return undefined;
-      // Another endpoint refused the password, and may belong to another cluster.
+      // A different endpoint rejected the password, and it may belong to a different cluster.
       if (code === 'login-failed' && this.#configured.length > 1 && this.#isConfigured(at))
         return await this.#ownTokenOr(error, undefined, signal, at);
       throw error;
@@ -131,7 +130,7 @@ export class Credentials {
     return token !== undefined;
   }
 
-  /** Password and token never go over http when any configured endpoint uses https. */
+  /** The password and tokens are never sent over HTTP if any configured endpoint uses HTTPS. */
   #mayHaveSecrets(endpoint: Endpoint): boolean {
     return this.#access.user !== undefined && (endpoint.secure || !this.#configured.some((one) => one.secure));
   }
@@ -144,22 +143,22 @@ export class Credentials {
     return this.#mayHaveSecrets(at) && error instanceof WardenError && error.code === 'login-failed' && tokenRefused(error.cause);
   }
 
-  /** @throws WardenError `refused` when the address was found, and has not shown that it belongs to the cluster */
+  /** @throws WardenError `refused` if the address was discovered and has not proved that it belongs to the cluster */
   async #requireOurs(at: Endpoint, signal: AbortSignal | undefined): Promise<void> {
     const { name, tls, user } = this.#access;
     if (this.#isConfigured(at) || (at.secure && tls?.insecureSkipVerify !== true)) return;
-    if (await abortable(this.#belongs(at), signal, `asking who is at ${at.url}`)) return;
+    if (await abortable(this.#belongs(at), signal, `identifying the member at ${at.url}`)) return;
     const who = user === undefined ? '' : ` of user ${shownUser(user)}`;
     throw new WardenError(
       'refused',
-      `${at.url} gets no token${who}: it was found in the member list of ${name}, and has not shown that it belongs to this cluster. If it does, add ${at.url} to --endpoints, or to \`endpoints\` in the configuration`,
+      `refusing to send the token${who} to ${at.url}: the address comes from the member list of ${name} and has not proved that it belongs to this cluster. If it does, add ${at.url} to --endpoints, or to \`endpoints\` in the configuration`,
     );
   }
 
   #belongs(at: Endpoint): Promise<boolean> {
     const known = this.#shown.get(at.url);
     if (known !== undefined && performance.now() < known.until) return known.belongs;
-    // Without a quorum nothing new can be shown, and the earlier result still counts.
+    // The check is inconclusive without quorum, so the previous result still applies.
     const asked = sharesLog({ tls: this.tls, ask: (...call) => this.#ask(...call) }, at, this.#configured);
     const belongs = asked.then(async (shares) => shares ?? (await known?.belongs) ?? false);
     const entry = { belongs, until: Number.POSITIVE_INFINITY };
@@ -170,7 +169,7 @@ export class Credentials {
     return belongs;
   }
 
-  /** One call on a connection of its own, with a token only at configured endpoints. */
+  /** Makes one call on a dedicated connection. Only configured endpoints receive a token. */
   #ask<Request, Reply>(at: Endpoint, codec: Codec<Request, Reply>, request: Request, signal: AbortSignal): Promise<Reply> {
     const { requestTimeoutMs: timeoutMs, dialTimeoutMs, user } = this.#access;
     const attempt = async (token: string | undefined): Promise<Reply> => {
@@ -187,15 +186,15 @@ export class Credentials {
   }
 
   /**
-   * A token has the raft index of its login, and etcd answers nothing until the member has reached that
-   * index (server/auth/simple_token.go). After a restore this takes hours. So a silent member is a reason
-   * to log in again. Until that succeeds, the old token stays in use: without quorum it is worth more.
+   * A token contains the raft index at which it was issued, and etcd does not respond until the member has reached that
+   * index (server/auth/simple_token.go). After a restore this takes hours, so a timeout is a reason to authenticate
+   * again. The old token stays in use until that succeeds, because it cannot be replaced without quorum.
    */
   #doubt(token: string | undefined): void {
     if (token !== undefined && token === this.#token) this.#logInOnce(undefined).catch(() => undefined);
   }
 
-  /** Logs in only if no other caller has since. */
+  /** Authenticates only if no other caller has renewed the token in the meantime. */
   async #renewed(refused: string | undefined, signal: AbortSignal | undefined, at: Endpoint): Promise<string | undefined> {
     if (this.#own.has(at.url)) return this.#ownToken(refused, signal, at);
     if (this.#loggedIn && this.#token !== refused) return this.#token;
@@ -203,7 +202,7 @@ export class Credentials {
     return this.#logInOnce(signal);
   }
 
-  /** If the endpoint takes no logins, as a learner does, the earlier refusal says more. */
+  /** If the endpoint cannot authenticate users (a learner cannot), the earlier rejection is the more informative error. */
   async #ownTokenOr(
     refusal: unknown,
     refused: string | undefined,
@@ -219,9 +218,9 @@ export class Credentials {
 
   async #ownToken(refused: string | undefined, signal: AbortSignal | undefined, at: Endpoint): Promise<string | undefined> {
     const before = this.#own.get(at.url);
-    const known = before === undefined ? undefined : await abortable(before, signal, 'the login');
+    const known = before === undefined ? undefined : await abortable(before, signal, 'authentication');
     if (known !== undefined && known !== refused) return known;
-    // Another caller may have begun a login meanwhile.
+    // Another caller may have started to authenticate in the meantime.
     if (this.#own.get(at.url) === before) {
       const login = this.#logInAt([at]);
       this.#own.set(at.url, login);
@@ -229,17 +228,17 @@ export class Credentials {
         if (this.#own.get(at.url) === login) this.#own.delete(at.url);
       });
     }
-    return abortable(this.#own.get(at.url) ?? Promise.resolve(undefined), signal, 'the login');
+    return abortable(this.#own.get(at.url) ?? Promise.resolve(undefined), signal, 'authentication');
   }
 
-  /** All callers share one login. If one of them gives up, the login continues for the others. */
+  /** All callers share one authentication request. If one caller aborts, it continues for the others. */
   async #logInOnce(signal: AbortSignal | undefined): Promise<string | undefined> {
     if (this.#undecided !== undefined && performance.now() < this.#undecided.until) throw this.#undecided.error;
     this.#login ??= this.#logIn().finally(() => {
       this.#login = undefined;
     });
     const login = this.#login;
-    return abortable(login, signal, 'the login');
+    return abortable(login, signal, 'authentication');
   }
 
   async #logIn(): Promise<string | undefined> {
@@ -259,7 +258,7 @@ export class Credentials {
     if (user === undefined) return undefined;
     if (password === undefined)
       throw new WardenError('config-invalid', `user ${shownUser(user)} of cluster ${name} has no password`, {
-        hint: 'use --password-file, `passwordFile` in the configuration, or the variable ETCDCTL_PASSWORD',
+        hint: 'use --password-file, `passwordFile` in the configuration, or the environment variable ETCDCTL_PASSWORD',
       });
     const secret = password();
     const stop = new AbortController();
@@ -268,7 +267,7 @@ export class Credentials {
       .filter((endpoint) => this.#mayHaveSecrets(endpoint))
       .map(async (endpoint, index) => {
         try {
-          // A failure usually comes at once; a silent member must not delay the others.
+          // Failures are usually immediate, and an unresponsive member must not delay the others.
           if (index > 0) await sleep(index * LOGIN_STAGGER_MS, undefined, { signal: stop.signal });
           return await this.#authenticate(endpoint, user, secret, stop.signal);
         } catch (error) {
@@ -312,16 +311,20 @@ export class Credentials {
   }
 }
 
-/** Chooses one error: a refusal says more than a missing quorum, and any answer says more than silence. */
+/** Picks the most informative error: a rejection over lost quorum, and any response over no response. */
 function loginError(failures: readonly WardenError[], user: string, thrown: unknown): WardenError {
   const refused = failures.find((failure) => failure.code === 'login-failed' || failure.code === 'tls-failed');
   if (refused !== undefined) return refused;
   const undecided = failures.find(({ code }) => code === 'no-quorum' || code === 'request-timed-out' || code === 'timeout');
   if (undecided !== undefined) {
-    return new WardenError('login-needs-quorum', `user ${user} cannot log in, because the cluster has no quorum: ${undecided.message}`, {
-      hint: 'etcd checks passwords through raft. Without quorum, use a client certificate whose common name is a user with the root role',
-      cause: undecided,
-    });
+    return new WardenError(
+      'login-needs-quorum',
+      `user ${user} cannot authenticate because the cluster has no quorum: ${undecided.message}`,
+      {
+        hint: 'etcd checks passwords through raft. Without quorum, use a client certificate whose common name is a user with the root role',
+        cause: undecided,
+      },
+    );
   }
-  return failures[0] ?? new WardenError('login-failed', `user ${user} cannot log in: ${asError(thrown).message}`, { cause: thrown });
+  return failures[0] ?? new WardenError('login-failed', `user ${user} cannot authenticate: ${asError(thrown).message}`, { cause: thrown });
 }

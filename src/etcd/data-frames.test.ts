@@ -15,7 +15,7 @@ function frame(type: number, flags: number, stream: number, payload: Buffer) {
   return Buffer.concat([header, payload]);
 }
 
-/** What a splitter gives out for bytes that come in pieces of this length. */
+/** Returns the splitter's output for bytes that arrive in pieces of this length. */
 function split(bytes: Buffer, pieceLength = bytes.length) {
   const [content, other]: Buffer[][] = [[], []];
   const counted: number[][] = [];
@@ -31,7 +31,7 @@ function split(bytes: Buffer, pieceLength = bytes.length) {
 const headers = frame(HEADERS, 4, 1, Buffer.from('headers'));
 const trailers = frame(HEADERS, 5, 1, Buffer.from('trailers'));
 
-test.each([1, 2, 7, 10, 1000])('content and other frames are told apart in pieces of %i bytes', (pieceLength) => {
+test.each([1, 2, 7, 10, 1000])('the payload is separated from other frames in pieces of %i bytes', (pieceLength) => {
   const bytes = Buffer.concat([
     headers,
     frame(DATA, 0, 1, Buffer.from('one ')),
@@ -50,7 +50,7 @@ test.each([1, 2, 7, 10, 1000])('content and other frames are told apart in piece
   });
 });
 
-test.each([1, 3, 1000])('padding counts for flow control, but is no content (pieces of %i bytes)', (pieceLength) => {
+test.each([1, 3, 1000])('padding counts toward flow control but is not payload (pieces of %i bytes)', (pieceLength) => {
   const padded = frame(DATA, PADDED, 3, Buffer.concat([Buffer.from([4]), Buffer.from('text'), Buffer.alloc(4, 'x')]));
   const onlyPadding = frame(DATA, PADDED, 3, Buffer.from([2, 0, 0]));
   expect(split(Buffer.concat([padded, onlyPadding, headers]), pieceLength)).toEqual({
@@ -63,17 +63,17 @@ test.each([1, 3, 1000])('padding counts for flow control, but is no content (pie
   });
 });
 
-test('more padding than content is refused', () => {
+test('padding longer than the frame is rejected', () => {
   expect(() => split(frame(DATA, PADDED, 1, Buffer.from([9, 0, 0])))).toThrow('9 bytes of padding');
 });
 
-test('content that ends the stream leaves an empty frame with that flag', () => {
+test('a DATA frame with END_STREAM is forwarded as an empty frame with that flag', () => {
   const { content, other } = split(frame(DATA, END_STREAM | PADDED, 1, Buffer.from([1, 97, 0])));
   expect(content).toBe('a');
   expect(other).toEqual(frame(DATA, END_STREAM, 1, Buffer.alloc(0)));
 });
 
-test('a window update names the stream, then the connection', () => {
+test('window updates address the stream, then the connection', () => {
   const updates = encodeWindowUpdates(5, 70_000);
   const amount = Buffer.from([0, 1, 0x11, 0x70]);
   expect(updates).toEqual(Buffer.concat([frame(8, 0, 5, amount), frame(8, 0, 0, amount)]));

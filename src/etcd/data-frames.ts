@@ -1,6 +1,6 @@
 /**
- * Splits what an HTTP/2 server sends (RFC 9113, section 4.1): the content of DATA frames apart from everything
- * else. It expects one stream per connection.
+ * Splits the output of an HTTP/2 server (RFC 9113, section 4.1) into the payload of DATA frames and everything else. It
+ * expects one stream per connection.
  */
 
 const HEADER_LENGTH = 9;
@@ -10,20 +10,20 @@ const END_STREAM = 0x1;
 const PADDED = 0x8;
 
 export interface FrameSink {
-  /** Gets a view of the content. */
+  /** Receives a view of the payload. */
   content(bytes: Buffer): void;
-  /** Gets a view of other frames, whole or in pieces. The end of the stream comes as a DATA frame without content. */
+  /** Receives a view of other frames, complete or in pieces. The end of the stream arrives as an empty DATA frame. */
   other(bytes: Buffer): void;
-  /** These bytes count for flow control: content and padding. */
+  /** Reports the bytes that count toward flow control: payload and padding. */
   counted(stream: number, length: number): void;
 }
 
-/** @returns a function that takes the bytes as they come, and throws a RangeError for a frame with more padding than content */
+/** @returns a function that consumes bytes as they arrive, and throws a RangeError if a frame's padding exceeds its length */
 export function createFrameSplitter(sink: FrameSink): (chunk: Buffer) => void {
   const header = Buffer.alloc(HEADER_LENGTH);
   let headerRead = 0;
   let isData = false;
-  /** Bytes of the frame that are still to come, its padding included. */
+  /** The remaining bytes of the frame, including padding. */
   let left = 0;
   let padding = 0;
   let awaitsPadding = false;
@@ -37,7 +37,7 @@ export function createFrameSplitter(sink: FrameSink): (chunk: Buffer) => void {
     else sink.other(Buffer.from(header));
   }
 
-  /** @returns where the piece ends */
+  /** @returns the offset at which the piece ends */
   function piece(chunk: Buffer, at: number): number {
     if (awaitsPadding) {
       awaitsPadding = false;
@@ -77,7 +77,7 @@ export function createFrameSplitter(sink: FrameSink): (chunk: Buffer) => void {
   };
 }
 
-/** Frames that let the server send this many bytes more, on the stream and on the connection. */
+/** Encodes WINDOW_UPDATE frames that let the server send `length` more bytes, on the stream and on the connection. */
 export function encodeWindowUpdates(stream: number, length: number): Buffer {
   const frames = Buffer.alloc(2 * (HEADER_LENGTH + 4));
   for (const [index, id] of [stream, 0].entries()) {

@@ -1,6 +1,6 @@
 /**
- * The election among daemons with the same configuration: the leader serves the schedule of a
- * cluster. It polls, because the leader reads its key after each renewal anyway.
+ * Leader election among daemons with the same configuration. The active daemon runs the schedule of a cluster. The
+ * election polls instead of watching, because the active daemon reads its key after each renewal anyway.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError } from '../errors.ts';
@@ -8,9 +8,9 @@ import type { Logger } from '../telemetry/logger.ts';
 import { describeHolder, fromOtherCluster, type LeasedKey } from './leased-key.ts';
 
 /**
- * - `leader`: this daemon is elected and its lease is alive.
- * - `standby`: another daemon is elected, as of the last poll.
- * - `unknown`: etcd cannot tell, or grants no lease. Backups continue then: two are better than none.
+ * - `leader`: this daemon is active, and its lease is valid.
+ * - `standby`: another daemon was active at the last poll.
+ * - `unknown`: etcd is unavailable or grants no lease. Backups continue, because duplicates are better than none.
  */
 export type Leadership =
   | { readonly role: 'leader' }
@@ -19,7 +19,7 @@ export type Leadership =
 
 export interface Campaign {
   readonly leadership: Leadership;
-  /** Called at each change, and after the first poll. */
+  /** The listener is called after the first poll and on each change. */
   onChange(listener: (leadership: Leadership) => void): void;
   readonly settled: Promise<void>;
   resign(): Promise<void>;
@@ -29,7 +29,7 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger):
   const stop = new AbortController();
   const listeners: ((leadership: Leadership) => void)[] = [];
   const settled = Promise.withResolvers<void>();
-  let leadership: Leadership = { role: 'unknown', reason: 'etcd has not been asked yet' };
+  let leadership: Leadership = { role: 'unknown', reason: 'etcd has not been queried yet' };
   let told = false;
 
   function become(next: Leadership): void {
@@ -52,7 +52,7 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger):
     }
     let acquired = await key.acquire(stop.signal);
     if (acquired.outcome === 'unavailable' && fromOtherCluster(acquired.error)) {
-      // Most endpoints now belong to another cluster, for example after a restore: campaign there.
+      // A majority of the endpoints now belong to a different cluster, for example after a restore. Campaign there.
       become({ role: 'unknown', reason: acquired.error.message });
       key.leave();
       acquired = await key.acquire(stop.signal);
@@ -67,7 +67,7 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger):
     for (;;) {
       const asked = performance.now();
       await poll();
-      // After a renewal without an answer, the lease of the leader would end before the next one.
+      // Subtract the time spent. Otherwise, after a renewal that timed out, the lease would expire before the next one.
       const spentMs = leadership.role === 'leader' ? performance.now() - asked : 0;
       await sleep(Math.max(0, periodMs - spentMs), undefined, { signal: stop.signal, ref: false });
     }
@@ -75,7 +75,7 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger):
 
   const running = run().catch((error: unknown) => {
     settled.resolve();
-    if (!stop.signal.aborted) logger.error({ err: asError(error) }, 'stopped campaigning for the leadership');
+    if (!stop.signal.aborted) logger.error({ err: asError(error) }, 'stopped participating in leader election');
   });
 
   return {

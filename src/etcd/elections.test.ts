@@ -4,7 +4,7 @@ import { throughElections } from './elections.ts';
 
 const DROPPED = new Error('2 UNKNOWN: raft proposal dropped');
 
-/** Throws these in turn, then answers. */
+/** Throws these errors in order, then succeeds. */
 function answers(...failures: readonly Error[]): { ask: (leftMs: number) => Promise<string>; given: number[] } {
   const given: number[] = [];
   return {
@@ -17,8 +17,8 @@ function answers(...failures: readonly Error[]): { ask: (leftMs: number) => Prom
   };
 }
 
-describe('asking through an election', () => {
-  test('what is refused meanwhile is asked again, with what is left of the time', async () => {
+describe('retrying during a raft election', () => {
+  test('a transient rejection is retried with the remaining time', async () => {
     const refusals = [
       'raft proposal dropped',
       'etcdserver: no leader',
@@ -40,7 +40,7 @@ describe('asking through an election', () => {
     }
   });
 
-  test('every other failure is told at once', async () => {
+  test('any other failure is thrown immediately', async () => {
     for (const details of ['etcdserver: request timed out', 'etcdserver: permission denied', 'connect ECONNREFUSED 127.0.0.1:1']) {
       const { ask, given } = answers(new Error(details), DROPPED);
       await expect(throughElections({ timeoutMs: 5_000, signal: undefined }, ask)).rejects.toThrow(details);
@@ -48,13 +48,13 @@ describe('asking through an election', () => {
     }
   });
 
-  test('an election that does not end is told when the time is up, also when the last try had too little of it', async () => {
+  test('the rejection is thrown at the deadline, even if the last attempt timed out', async () => {
     const dropped = answers(...Array.from({ length: 99 }, () => DROPPED));
     let tries = 0;
     const late = async (leftMs: number): Promise<never> => {
       if (tries++ === 0) throw DROPPED;
       await new Promise((resolve) => setTimeout(resolve, leftMs));
-      throw new WardenError('timeout', 'did not answer');
+      throw new WardenError('timeout', 'did not respond');
     };
     const limit = { timeoutMs: 1000, signal: undefined };
     await Promise.all([
@@ -66,7 +66,7 @@ describe('asking through an election', () => {
     await expect(throughElections({ timeoutMs: 50, signal: undefined }, () => Promise.reject(new Error('late')))).rejects.toThrow('late');
   });
 
-  test('whoever gives up waits for no pause, and gets the words of the call', async () => {
+  test('an abort skips the retry delay and throws the error of the call', async () => {
     const stop = new AbortController();
     const stopped = new WardenError('interrupted', 'stopped');
     const asking = throughElections({ timeoutMs: 60_000, signal: stop.signal }, async () => {

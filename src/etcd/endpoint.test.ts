@@ -12,12 +12,12 @@ describe('endpoints', () => {
     ['https://etcd:443', false, 'https://etcd:443'],
     ['http://etcd:80/', false, 'http://etcd:80'],
     ['https://etcd', false, 'https://etcd:2379'],
-  ])('%s, https by default: %s, is %s', (address, secureByDefault, url) => {
+  ])('%s with https by default %s is parsed as %s', (address, secureByDefault, url) => {
     expect(parseEndpoint(address, secureByDefault).url).toBe(url);
   });
 
   test.each(['', 'unix:///run/etcd.sock', 'https://user:password@etcd:2379', 'https://etcd:2379/v3', 'http://etcd:99999', 'etcd:2379?x=1'])(
-    '%j is refused, without repeating a password',
+    '%j is rejected without revealing a password',
     (address) => {
       const refuse = (): unknown => parseEndpoint(address, false);
       expect(refuse).toThrow(expect.objectContaining({ code: 'config-invalid' }));
@@ -31,7 +31,7 @@ describe('endpoints', () => {
     ['http://[fe80::1%eth0]:2379', /use an address that is not link-local/],
     ['a:2379,b:2379', /contains several addresses/],
     ['etcd:2379/v3', /did you mean etcd:2379\?/],
-  ])('%s is refused with the cause or the right spelling', (address, words) => {
+  ])('%s is rejected with the cause or the correct spelling', (address, words) => {
     let refused: unknown;
     try {
       parseEndpoint(address, false);
@@ -42,7 +42,7 @@ describe('endpoints', () => {
     expect(`${message}\n${hint}`).toMatch(words);
   });
 
-  test('whatever the text is, the only error is the one that is documented', () => {
+  test('any input either parses or throws the documented error', () => {
     fc.assert(
       fc.property(fc.string(), fc.boolean(), (text, secure) => {
         try {
@@ -65,13 +65,13 @@ describe('endpoints', () => {
     ['http://127.0.0.1:2379', ['http://10.0.0.1:2379'], /loopback/],
     ['http://localhost:2379', ['http://10.0.0.1:2379'], /loopback/],
     ['http://127.0.0.1:22379', ['http://localhost:2379'], undefined],
-    ['http://0.0.0.0:2379', ['http://127.0.0.1:2379'], /names no machine/],
-    ['http://[::]:2379', ['http://127.0.0.1:2379'], /names no machine/],
+    ['http://0.0.0.0:2379', ['http://127.0.0.1:2379'], /wildcard address/],
+    ['http://[::]:2379', ['http://127.0.0.1:2379'], /wildcard address/],
     ['http://10.0.0.2:2379', ['https://10.0.0.1:2379'], /not the configured https/],
     ['https://10.0.0.2:2379', ['http://10.0.0.1:2379'], /not the configured http/],
     ['http://10.0.0.2:2379', ['http://10.0.0.1:2379', 'https://10.0.0.3:2379'], /a configured endpoint uses https/],
     ['https://10.0.0.2:2379', ['https://10.0.0.1:2379'], undefined],
-  ])('advertised %s beside configured %j', (advertised, configured, reason) => {
+  ])('advertised address %s is checked against configured endpoints %j', (advertised, configured, reason) => {
     const why = whyNotDial(
       parseEndpoint(advertised, false),
       configured.map((address) => parseEndpoint(address, false)),

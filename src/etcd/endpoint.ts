@@ -1,7 +1,4 @@
-/**
- * Addresses of members. The member list can name any address, so it decides neither where
- * credentials go nor which scheme is used.
- */
+/** Member addresses. The member list can contain any address, so it decides neither where credentials are sent nor which scheme is used. */
 import { isIPv4, isIPv6 } from 'node:net';
 import { readEndpoint, type Endpoint } from '../config/endpoint.ts';
 import { WardenError } from '../errors.ts';
@@ -41,13 +38,13 @@ function isUnspecified(endpoint: Endpoint): boolean {
 }
 
 /**
- * Why an address from the member list must not be dialled; undefined = it may be. Members advertise
- * what their operators typed. The default is `http://localhost:2379`, which leads to the right
- * process only on the same machine.
+ * Returns why an address from the member list must not be dialed, or undefined if it may be. Members advertise whatever
+ * their operators configured. The default is `http://localhost:2379`, which reaches the right process only on the same
+ * host.
  */
 export function whyNotDial(advertised: Endpoint, configured: readonly Endpoint[]): string | undefined {
-  if (isUnspecified(advertised)) return 'it names no machine';
-  if (isLoopback(advertised) && !configured.some(isLoopback)) return 'it is a loopback address, and only valid on its own machine';
+  if (isUnspecified(advertised)) return 'it is a wildcard address';
+  if (isLoopback(advertised) && !configured.some(isLoopback)) return 'it is a loopback address, which is only valid on its own host';
   if (!configured.some((one) => one.secure === advertised.secure))
     return `its scheme is not the configured ${configured[0]?.secure ? 'https' : 'http'}`;
   if (!advertised.secure && configured.some((one) => one.secure)) return 'it uses http although a configured endpoint uses https';

@@ -38,10 +38,10 @@ test('a timeout is found behind a more informative failure', () => {
   const tls = new WardenError('tls-failed', 'bad certificate');
   expect(includesTimeout(explainSilence('main', [tls, timeout]))).toBe(true);
   expect(includesTimeout(new WardenError('login-needs-quorum', 'no login', { cause: timeout }))).toBe(true);
-  expect(includesTimeout(explainSilence('main', [tls, new WardenError('unreachable', 'did not answer within 5 ms')]))).toBe(false);
+  expect(includesTimeout(explainSilence('main', [tls, new WardenError('unreachable', 'did not respond within 5 ms')]))).toBe(false);
 });
 
-test('the upstream message is the text of etcd, without our wording', () => {
+test("the upstream message is etcd's text, without our wording", () => {
   expect(upstreamMessage(reworded(explainCall(failure(Code.UNKNOWN, 'etcdserver: not leader'), CALL)))).toBe('etcdserver: not leader');
   expect(upstreamMessage(new WardenError('unreachable', 'wrong protocol'))).toBe('');
 });

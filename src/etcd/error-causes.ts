@@ -38,12 +38,12 @@ function chainOf(error: unknown): Error[] {
   return [error, ...(error instanceof EndpointsError ? error.failures : [error.cause]).flatMap(chainOf)];
 }
 
-/** Whether the call timed out, at one endpoint at least. */
+/** Whether the call timed out at one or more endpoints. */
 export function includesTimeout(error: unknown): boolean {
   return chainOf(error).some((each) => each instanceof WardenError && each.code === 'timeout');
 }
 
-/** The text of etcd, gRPC or Node behind an error, without our own wording. Empty if the error has no such cause. */
+/** The etcd, gRPC or Node message behind an error, without our own wording. Empty if the error has no such cause. */
 export function upstreamMessage(thrown: unknown): string {
   return chainOf(asError(thrown)).find((each) => !(each instanceof WardenError))?.message ?? '';
 }
@@ -52,7 +52,7 @@ export function memberErrorOf(thrown: unknown): MemberError {
   return { ...errorDetails(thrown), ...(thrown instanceof ConnectionError ? { connection: thrown.failure } : {}) };
 }
 
-/** For results that become JSON. */
+/** Strips internal fields from an error that is serialized to JSON. */
 export function withoutInternalFields({ code, message, hint }: MemberError): ErrorDetails {
   return { code, message, ...(hint === undefined ? {} : { hint }) };
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { withoutVariables } from './etcdctl.ts';
 
-test('a printed command removes the variables that etcdctl refuses beside its flags', () => {
+test('a printed command unsets the environment variables that conflict with its etcdctl flags', () => {
   const line = "etcdctl alarm disarm '--endpoints=https://[::1]:2379' --cacert /ca.crt --insecure-skip-tls-verify";
   const env = { ETCDCTL_ENDPOINTS: 'x', ETCDCTL_INSECURE_SKIP_TLS_VERIFY: '', ETCDCTL_KEY: '/a.key' };
   expect(withoutVariables(line, env)).toBe(`env -u ETCDCTL_ENDPOINTS -u ETCDCTL_INSECURE_SKIP_TLS_VERIFY ${line}`);

@@ -4,15 +4,15 @@ import type { ClusterAccess } from './types.ts';
 
 type Reach = Pick<ClusterAccess, 'endpoints' | 'tls' | 'user'>;
 
-/** `etcdctl WORDS` for a person to paste, with the certificates of this cluster. */
+/** Builds an `etcdctl ARGS` command for an operator to paste, with this cluster's certificates. */
 export function etcdctl(access: Reach, ...words: readonly string[]): string {
   return withoutVariables(command('etcdctl', ...etcdctlFlags(access), ...words));
 }
 
-/** etcdctl refuses a flag if its variable is set too, as in a shell from which etcd-warden takes both. */
+/** etcdctl rejects a flag if the matching environment variable is also set, as it is in a shell that configures etcd-warden that way. */
 export function withoutVariables(line: string, env: Readonly<Record<string, string | undefined>> = process.env): string {
   const names = [...line.matchAll(/ '?--([a-z-]+)/g)].map(([, flag = '']) => `ETCDCTL_${flag.toUpperCase().replaceAll('-', '_')}`);
-  // Users and roles are changed by root, whose password is another one.
+  // Users and roles are changed as root, who has a different password.
   if (/^etcdctl (?:role|user) /.test(line)) names.push('ETCDCTL_PASSWORD');
   const present = names.filter((name) => env[name] !== undefined);
   return present.length === 0 ? line : `env ${present.map((name) => `-u ${name}`).join(' ')} ${line}`;
@@ -26,7 +26,7 @@ export function etcdctlFlags({ endpoints, tls = {}, user }: Reach): string[] {
     ...given('--cert', tls.certFile),
     ...given('--key', tls.keyFile),
     ...(tls.insecureSkipVerify === true ? ['--insecure-skip-tls-verify'] : []),
-    // Without a password, etcdctl asks for it.
+    // Without a password, etcdctl prompts for one.
     ...given('--user', shownUser(user)),
   ];
 }

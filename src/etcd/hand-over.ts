@@ -1,13 +1,16 @@
-/** Moves the leadership, and waits until the members agree on the new leader. */
+/** Transfers leadership and waits until the members agree on the new leader. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError } from '../errors.ts';
 import { interruption } from './call-errors.ts';
 
 export interface HandOver<View> {
-  /** Sends MoveLeader. Whatever the answer is, only the members show who leads: another process may have moved it too. */
+  /**
+   * Sends MoveLeader. Regardless of the response, only the members show who leads, because another process may also
+   * have transferred leadership.
+   */
   readonly ask: () => Promise<unknown>;
   readonly look: () => Promise<View>;
-  /** What is still missing. Undefined: the leadership has moved. */
+  /** Returns why the transfer is not complete, or undefined if it is. */
   readonly whyNot: (view: View) => string | undefined;
   readonly patienceMs: number;
   readonly pollMs: number;
@@ -15,7 +18,7 @@ export interface HandOver<View> {
 }
 
 /**
- * @returns the cluster with its new leader, or a sentence that says why it has none in time
+ * @returns the cluster view with the new leader, or the reason why the transfer did not complete in time
  * @throws WardenError `interrupted`
  */
 export async function handOverLeadership<View>(task: HandOver<View>): Promise<{ readonly view: View } | { readonly reason: string }> {
@@ -23,10 +26,10 @@ export async function handOverLeadership<View>(task: HandOver<View>): Promise<{ 
   const failure = await task.ask().then(() => undefined, asError);
   const endMs = performance.now() + patienceMs;
   for (;;) {
-    // During an election a look can fail.
+    // A probe can fail during an election.
     const view = await task.look().catch(() => undefined);
-    if (signal.aborted) throw interruption(signal, 'moving the leadership');
-    const reason = view === undefined ? 'the members do not answer' : task.whyNot(view);
+    if (signal.aborted) throw interruption(signal, 'the leadership transfer');
+    const reason = view === undefined ? 'the members do not respond' : task.whyNot(view);
     if (view !== undefined && reason === undefined) return { view };
     if (performance.now() >= endMs)
       return { reason: `after ${patienceMs / 1000} s ${reason}${failure === undefined ? '' : ` (${failure.message})`}` };

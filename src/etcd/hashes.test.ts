@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { seen } from '../../test/support/membership.ts';
 import { type HashedMember, judgeHashes } from './hashes.ts';
 
-describe('hashes of all members', () => {
+describe('member hashes', () => {
   const answer = (member: string, hash: number, compactRevision = 5n): HashedMember => ({
     id: BigInt(member.slice(1)),
     member,
@@ -14,10 +14,10 @@ describe('hashes of all members', () => {
   const silent = (code: 'timeout' | 'revision-compacted' | 'changed-meanwhile'): HashedMember => ({
     id: 3n,
     member: 'm3',
-    error: { code, message: 'no answer' },
+    error: { code, message: 'no response' },
   });
 
-  test('agree, differ, or tell nothing', () => {
+  test('are reported as agreeing or differing', () => {
     expect(judgeHashes(9n, [answer('m1', 7), answer('m2', 7)], [])).toEqual({
       verdict: 'agree',
       message: 'all 2 voters have the same data at revision 9',
@@ -30,24 +30,24 @@ describe('hashes of all members', () => {
     });
   });
 
-  test('are compared again after a compaction between two answers', () => {
+  test('are compared again after a compaction between two responses', () => {
     expect(judgeHashes(9n, [answer('m1', 7), answer('m2', 8, 6n)], [])).toMatchObject({ verdict: 'unclear', again: true });
     expect(judgeHashes(9n, [answer('m1', 7), silent('revision-compacted')], [])).toMatchObject({ verdict: 'unclear', again: true });
     expect(judgeHashes(9n, [answer('m1', 7), silent('timeout')], [])).toMatchObject({
       verdict: 'unclear',
       again: false,
-      message: 'not every member gave a hash of revision 9: m3: no answer',
+      message: 'not every member returned a hash for revision 9: m3: no response',
     });
     expect(judgeHashes(9n, [answer('m1', 7), answer('m2', 8), silent('timeout')], [])).toMatchObject({ verdict: 'differ' });
   });
 
-  test('are compared again if two differ, and a write came before the third one answered', () => {
+  test('are compared again if two differ and a write arrived before the third member responded', () => {
     const two = [answer('m1', 7), answer('m2', 8)];
     expect(judgeHashes(9n, [...two, silent('changed-meanwhile')], [])).toMatchObject({ verdict: 'differ', again: true });
     expect(judgeHashes(9n, [...two, silent('timeout')], [])).toMatchObject({ verdict: 'differ', again: false });
   });
 
-  test('prove nothing in releases that hash wrongly (etcd #18274)', () => {
+  test('prove nothing in releases with a hashing bug (etcd #18274)', () => {
     const voters = [seen(1n, { version: '3.5.15' }), seen(2n)];
     expect(judgeHashes(9n, [answer('m1', 7), answer('m2', 8)], voters)).toMatchObject({
       verdict: 'unclear',

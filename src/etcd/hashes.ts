@@ -1,6 +1,6 @@
 /**
- * Compares the data of all voters by HashKV at one revision. A member applies no writes while it
- * computes, so this asks one member at a time, and the leader last: a busy leader renews no leases.
+ * Compares the data of all voters with HashKV at one revision. HashKV blocks writes on the member, so members are
+ * hashed one at a time. The leader goes last, because a busy leader renews no leases.
  */
 import type { JobContext } from '../context.ts';
 import { errorDetails, WardenError, type ErrorDetails } from '../errors.ts';
@@ -13,7 +13,7 @@ import { compareParts, type DifferentParts } from './parts.ts';
 import type { ClusterAccess, ClusterView, Member, MemberHash } from './types.ts';
 import { labelOf } from './view.ts';
 
-/** The answer of one voter, or why there is none. */
+/** One voter's hash, or the reason why there is none. */
 export interface HashedMember extends Partial<Pick<MemberHash, 'hash' | 'compactRevision' | 'currentRevision' | 'tookMs'>> {
   readonly id: bigint;
   readonly member: string;
@@ -25,31 +25,31 @@ export interface HashComparison {
   readonly revision: bigint;
   readonly members: readonly HashedMember[];
   readonly message: string;
-  /** If the hashes differ, and none has a majority. */
+  /** Set if the hashes differ and none has a majority. */
   readonly parts?: DifferentParts | undefined;
 }
 
 export interface HashOptions {
   readonly access: ClusterAccess;
   readonly context: Pick<JobContext, 'signal' | 'progress'>;
-  /** For one member. Default: long enough for data on a slow disk. */
+  /** The timeout per member. The default is long enough for data on a slow disk. */
   readonly timeoutMs?: number | undefined;
-  /** Compare single keys if no hash has a majority. Default: true. */
+  /** Whether to compare individual keys if no hash has a majority. Defaults to true. */
   readonly byKey?: boolean;
 }
 
-/** What this needs to know about a voter. */
+/** The fields of a voter that the comparison needs. */
 export type Hashable = Pick<Member, 'id' | 'name' | 'learner' | 'endpoint' | 'status' | 'reachable' | 'error'>;
 
 /**
- * Answers before and after a write or compaction cannot be compared. A cluster compacts every few
- * minutes at most.
+ * Hashes from before and after a write or compaction are not comparable. A few rounds are enough, because a cluster
+ * compacts at most every few minutes.
  */
 const ROUNDS = 4;
 
 /**
- * Members count as different only if two rounds find it.
- * @throws WardenError `interrupted`; other errors of members are in the result
+ * Members count as different only if two rounds find a mismatch.
+ * @throws WardenError `interrupted`; other member errors are part of the result
  */
 export async function compareHashes(
   view: Pick<ClusterView, 'leader'> & { readonly members: readonly Hashable[] },
@@ -67,7 +67,7 @@ export async function compareHashes(
     before = revision;
     const members: HashedMember[] = [];
     for (const voter of voters) members.push(await hashOf(voter, { revision, still }, options));
-    if (signal.aborted) throw interruption(signal, 'comparing the hashes');
+    if (signal.aborted) throw interruption(signal, 'the hash comparison');
     const { verdict, message, again } = judgeHashes(revision, members, voters);
     const isFirst = verdict === 'differ' && !differed;
     differed ||= verdict === 'differ';
@@ -76,7 +76,7 @@ export async function compareHashes(
     if (options.byKey !== false && verdict === 'differ' && !isFirst && outvoted(members) === undefined) {
       const asked = voters.filter(({ id }) => members.some((member) => member.id === id && member.hash !== undefined));
       const parts = await compareParts(asked, { voters: voters.length, revision }, options).catch(() => undefined);
-      if (signal.aborted) throw interruption(signal, 'comparing the data');
+      if (signal.aborted) throw interruption(signal, 'the data comparison');
       return { verdict, revision, members, message, ...(parts && { parts }) };
     }
     return isFirst
@@ -85,7 +85,7 @@ export async function compareHashes(
   }
 }
 
-/** The other voters apply the newest revision within a moment. */
+/** Returns the highest revision of any voter. The other voters apply it shortly. */
 async function newestRevision(voters: readonly Hashable[], { access, context: { signal } }: HashOptions): Promise<bigint> {
   const revisions = await Promise.all(
     voters.map(async ({ endpoint, reachable, status }) => {
@@ -100,10 +100,9 @@ async function newestRevision(voters: readonly Hashable[], { access, context: { 
 }
 
 /**
- * For the revision of its last compaction, a member (3.5.5+) returns a remembered hash, made before
- * that compaction; a restarted member remembers none. Without new writes these answers never become
- * comparable. So when the revision has not changed since the last round (`still`), this asks for
- * revision 0, the newest one, whose hash is always computed.
+ * For the revision of its last compaction, a member (3.5.5+) returns a cached hash from before that compaction, while a
+ * restarted member has no cached hash. Without new writes these hashes never become comparable. So if the revision has
+ * not changed since the last round (`still`), this requests revision 0, the latest, whose hash is always computed.
  */
 async function hashOf(
   voter: Hashable,
@@ -112,14 +111,14 @@ async function hashOf(
 ): Promise<HashedMember> {
   const { id, endpoint, status, reachable } = voter;
   const known = { id, member: labelOf(voter) };
-  const silence = { code: 'unreachable', message: 'it does not answer' } as const;
+  const silence = { code: 'unreachable', message: 'the member does not respond' } as const;
   if (endpoint === undefined || status === undefined || !reachable)
     return { ...known, error: withoutInternalFields(voter.error ?? silence) };
   try {
     const question = { label: known.member, revision: still ? 0n : revision, timeoutMs };
     const answer = await askHash(access, { ...status, endpoint, memberId: id }, question, context);
     if (still && answer.currentRevision !== revision)
-      throw new WardenError('changed-meanwhile', `it was at revision ${answer.currentRevision} by then`);
+      throw new WardenError('changed-meanwhile', `the member had moved on to revision ${answer.currentRevision}`);
     return hashedMember(id, known.member, answer);
   } catch (error) {
     return { ...known, error: errorDetails(error) };
@@ -130,15 +129,15 @@ export function hashedMember(id: bigint, member: string, { hash, compactRevision
   return { id, member, hash, compactRevision, currentRevision, tookMs: Math.round(tookMs), error: undefined };
 }
 
-/** Errors that end by themselves: the next round compares a newer revision. */
+/** These errors are transient, because the next round compares a newer revision. */
 const PASSING: ReadonlySet<string> = new Set(['revision-compacted', 'revision-future', 'changed-meanwhile']);
 
-/** Whether the members only could not be compared at this revision, although all of them answer. */
+/** Whether all members responded, and the comparison failed only because of the chosen revision. */
 export function onlyMoved(members: readonly HashedMember[]): boolean {
   return members.every(({ error }) => error === undefined || PASSING.has(error.code));
 }
 
-/** @returns ids of the voters whose hash is not that of most voters; undefined if no hash has a majority */
+/** @returns the IDs of the voters whose hash differs from the majority; undefined if no hash has a majority */
 export function outvoted(members: readonly HashedMember[]): readonly bigint[] | undefined {
   const told = members.filter(({ hash }) => hash !== undefined);
   const groups = Map.groupBy(told, (member) => `${member.hash} ${compactedTo(member)}`);
@@ -146,12 +145,12 @@ export function outvoted(members: readonly HashedMember[]): readonly bigint[] | 
   return most && told.filter((member) => !most.includes(member)).map(({ id }) => id);
 }
 
-/** A member that never compacted answers -1 or 0. */
+/** A member that has never compacted reports -1 or 0. */
 export function compactedTo({ compactRevision = 0n }: Pick<HashedMember, 'compactRevision'>): bigint {
   return compactRevision > 0n ? compactRevision : 0n;
 }
 
-/** @returns `again`: another round may tell more */
+/** @returns `again`: whether another round may be more conclusive */
 export function judgeHashes(
   revision: bigint,
   members: readonly HashedMember[],
@@ -161,11 +160,11 @@ export function judgeHashes(
     return { verdict: 'unclear', message: 'there is only one member, so there is nothing to compare', again: false };
   const told = members.filter(({ hash }) => hash !== undefined);
   if (new Set(told.map(compactedTo)).size > 1)
-    return { verdict: 'unclear', message: 'the members answered before and after a compaction', again: true };
+    return { verdict: 'unclear', message: 'the members were hashed before and after a compaction', again: true };
   if (new Set(told.map(({ hash }) => hash)).size > 1) {
     const each = told.map(({ member, hash }) => `${member} ${(hash ?? 0).toString(16)}`).join(', ');
     const excuse = voters.map(({ status }) => bugAffecting('hash', status?.version ?? '')).find((reason) => reason !== undefined);
-    // A member that a write or compaction has overtaken can still tell which one is wrong.
+    // A member whose hash failed because of a write or compaction can still break the tie in the next round.
     const again = outvoted(members) === undefined && members.some(({ error }) => error !== undefined && PASSING.has(error.code));
     return excuse === undefined
       ? { verdict: 'differ', message: `members have different data at revision ${revision}: ${each}`, again }
@@ -174,7 +173,7 @@ export function judgeHashes(
   const failed = members.filter(({ hash }) => hash === undefined);
   if (failed.length > 0) {
     const why = failed.map(({ member, error }) => `${member}: ${error?.message ?? ''}`).join('; ');
-    return { verdict: 'unclear', message: `not every member gave a hash of revision ${revision}: ${why}`, again: onlyMoved(failed) };
+    return { verdict: 'unclear', message: `not every member returned a hash for revision ${revision}: ${why}`, again: onlyMoved(failed) };
   }
   return { verdict: 'agree', message: `all ${members.length} voters have the same data at revision ${revision}`, again: false };
 }

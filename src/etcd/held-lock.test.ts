@@ -7,7 +7,7 @@ import type { LeasedKey } from './leased-key.ts';
 const TTL_SECONDS = 0.3;
 const PERIOD_MS = 100;
 
-/** A key whose first renewal gets no answer for its whole time. Tells whether the next one came too late. */
+/** A key whose first renewal times out. `wasLate` reports whether the next renewal came too late. */
 function silentOnce(): { readonly key: LeasedKey; readonly wasLate: Promise<boolean> } {
   const { promise: wasLate, resolve } = Promise.withResolvers<boolean>();
   let renewals = 0;
@@ -29,7 +29,7 @@ function silentOnce(): { readonly key: LeasedKey; readonly wasLate: Promise<bool
   return { key: key as unknown as LeasedKey, wasLate };
 }
 
-test('after a renewal without an answer, the lock and the leadership are renewed before their leases end', async () => {
+test('after a renewal times out, the lock and the leadership are renewed before their leases expire', async () => {
   const [locked, elected] = [silentOnce(), silentOnce()];
   const lock = holdLock(locked.key, TTL_SECONDS, silentLogger);
   const campaign = runCampaign(elected.key, TTL_SECONDS, silentLogger);

@@ -1,6 +1,6 @@
 /**
- * Renews the lock of a cluster until it is released. A lost lock is taken again as soon as
- * possible: the loss does no harm as long as no other process has the lock.
+ * Renews the cluster lock until it is released. A lost lock is reacquired as soon as possible: the loss is harmless as
+ * long as no other process holds the lock.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError } from '../errors.ts';
@@ -8,16 +8,16 @@ import type { Logger } from '../telemetry/logger.ts';
 import { describeHolder, type LeasedKey } from './leased-key.ts';
 
 export interface Lock {
-  /** The cluster that holds the key: the lock protects nothing elsewhere. */
+  /** The cluster that stores the key. The lock protects nothing in any other cluster. */
   readonly clusterId: bigint | undefined;
   /**
-   * Called with undefined when the lease may have ended. Called with the holder, and then never
-   * again, when another process has the lock.
+   * The listener is called with undefined when the lease may have expired. It is called one last time with the holder
+   * when another process has acquired the lock.
    */
   onLost(listener: (heldByOther: string | undefined) => void): void;
-  /** Asks etcd for another holder. @throws WardenError when etcd cannot tell */
+  /** Checks in etcd whether another process holds the lock. @throws WardenError if the key cannot be read */
   heldByOther(signal?: AbortSignal): Promise<string | undefined>;
-  /** By the clock of this machine. */
+  /** Whether the lease is still valid according to the local clock. */
   readonly held: boolean;
   release(): Promise<void>;
 }
@@ -41,7 +41,7 @@ export function holdLock(key: LeasedKey, ttlSeconds: number, logger: Logger): Lo
         const asked = performance.now();
         const renewed = await key.renew(stop.signal);
         if (renewed === 'renewed' || (renewed === 'unclear' && key.alive)) {
-          // After a renewal without an answer, the lease would end before the next one.
+          // Subtract the time spent. Otherwise, after a renewal that timed out, the lease would expire before the next one.
           restMs = Math.max(0, asked + periodMs - performance.now());
           continue;
         }
@@ -50,7 +50,7 @@ export function holdLock(key: LeasedKey, ttlSeconds: number, logger: Logger): Lo
       }
       const again = await key.acquire(stop.signal);
       if (again.outcome === 'held') {
-        logger.info({}, 'took the lock of the cluster again');
+        logger.info({}, 'reacquired the cluster lock');
         lost = false;
         lastReason = '';
       } else if (again.outcome === 'held-by-other') {
@@ -58,13 +58,13 @@ export function holdLock(key: LeasedKey, ttlSeconds: number, logger: Logger): Lo
         return;
       } else if (again.error.code !== lastReason) {
         lastReason = again.error.code;
-        logger.warn({ reason: again.error.message, error: again.error }, 'lost the lock of the cluster, and cannot take it again');
+        logger.warn({ reason: again.error.message, error: again.error }, 'lost the cluster lock and cannot reacquire it');
       }
     }
   }
 
   const renewing = keepRenewing().catch((error: unknown) => {
-    if (!stop.signal.aborted) logger.error({ err: asError(error) }, 'stopped renewing the lock of the cluster');
+    if (!stop.signal.aborted) logger.error({ err: asError(error) }, 'stopped renewing the cluster lock');
   });
 
   return {

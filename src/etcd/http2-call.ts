@@ -1,6 +1,6 @@
 /**
- * A call that streams, on node:http2 and on a connection of its own. So changed TLS files count, and no
- * other call waits behind the stream.
+ * A streaming gRPC call on node:http2. It uses a dedicated connection, so changed TLS files take effect and no other
+ * call waits behind the stream.
  */
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants, type IncomingHttpHeaders } from 'node:http2';
 import { status as Code } from '@grpc/grpc-js';
@@ -9,12 +9,12 @@ import { ContentSocket } from './content-socket.ts';
 import { type Endpoint, hostAndPort } from './endpoint.ts';
 import type { TlsMaterial } from './tls.ts';
 
-/** Loopback needs 1 MiB; a link of 10 Gbit/s with 5 ms needs 6 MiB. */
+/** The flow control window. Loopback needs 1 MiB; a 10 Gbit/s link with 5 ms latency needs 6 MiB. */
 const WINDOW = 8 * 1024 * 1024;
-/** etcd answers pings that are closer than 5 s with GOAWAY too_many_pings. */
+/** etcd sends GOAWAY too_many_pings if pings are less than 5 s apart. */
 const PING_EVERY_MS = 30_000;
 const PING_TIMEOUT_MS = 10_000;
-/** A member that hangs does not read the reset either. */
+/** A hung member does not read the stream reset either. */
 const CANCEL_TIMEOUT_MS = 1_000;
 
 export interface StreamLimits {
@@ -25,24 +25,24 @@ export interface StreamLimits {
 interface StreamOptions extends StreamLimits {
   readonly endpoint: Endpoint;
   readonly tls: TlsMaterial;
-  /** Such as `Maintenance/Snapshot`. */
+  /** For example `Maintenance/Snapshot`. */
   readonly method: string;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Its errors end the call. For how long chunks are valid: see `ContentSink`. */
+  /** A parser error fails the call. See `ContentSink` for how long chunks stay valid. */
   readonly parser: { write(chunk: Buffer): void; turnEnds?(): void; readonly atBoundary: boolean };
   /** See `ContentSink`. */
   readonly restMs?: number;
-  /** Called once, unless the call is canceled. The error has `code` and `details` as in gRPC; undefined: the call ended well. */
+  /** Called once, unless the call is canceled. The error has gRPC's `code` and `details`, and is undefined on success. */
   readonly ended: (error: Error | undefined) => void;
 }
 
 export interface StreamCall {
-  /** Write the request to it. */
+  /** The caller writes the request to this stream. */
   readonly request: ClientHttp2Stream;
-  /** Reads no more until `resume`. */
+  /** Stops reading until `resume`. */
   readonly pause: () => void;
   readonly resume: () => void;
-  /** Ends the call on the member too. Nothing is called any more. */
+  /** Also cancels the call on the member. No callback is invoked afterwards. */
   readonly cancel: () => void;
 }
 
@@ -50,7 +50,7 @@ export function callStream({ endpoint, tls, method, headers, token, dialTimeoutM
   let done = false;
   let ending = false;
   let trailers: IncomingHttpHeaders | undefined;
-  /** Content that came together with the headers, which node:http2 reports a little later. */
+  /** Content that arrived together with the headers, which node:http2 reports slightly later. */
   let early: Buffer[] | undefined = [];
   const socket = new ContentSocket(endpoint, tls, {
     content: (bytes) => parse(() => (early === undefined ? parser.write(bytes) : void early.push(Buffer.from(bytes)))),
@@ -78,13 +78,13 @@ export function callStream({ endpoint, tls, method, headers, token, dialTimeoutM
   }
 
   const dial = setTimeout(() => finish(dialTimeout(dialTimeoutMs)), dialTimeoutMs);
-  const pings = keepAlive(session, socket, () => finish(failure(Code.UNAVAILABLE, `no answer to a ping within ${PING_TIMEOUT_MS} ms`)));
+  const pings = keepAlive(session, socket, () => finish(failure(Code.UNAVAILABLE, `no response to a ping within ${PING_TIMEOUT_MS} ms`)));
   function stopTimers(): void {
     clearTimeout(dial);
     pings.stop();
   }
 
-  // Only these settings prove that the other side speaks HTTP/2.
+  // Only the SETTINGS frame proves that the server speaks HTTP/2.
   session.once('remoteSettings', () => {
     clearTimeout(dial);
     if (!session.destroyed) session.setLocalWindowSize(WINDOW);
@@ -93,7 +93,7 @@ export function callStream({ endpoint, tls, method, headers, token, dialTimeoutM
   session.on('close', () => void (ending || finish(failure(Code.UNAVAILABLE, 'the connection was closed'))));
 
   request.on('response', (answer) => {
-    // For an error before the first message, the headers have the status, and no trailers follow.
+    // If the call fails before the first message, the status is in the headers and no trailers follow.
     if (answer['grpc-status'] !== undefined) trailers = answer;
     else if (answer[':status'] !== constants.HTTP_STATUS_OK) finish(failure(Code.UNKNOWN, `HTTP status ${answer[':status']}`));
     else {
@@ -108,9 +108,9 @@ export function callStream({ endpoint, tls, method, headers, token, dialTimeoutM
   request.on('trailers', (answer) => {
     trailers = answer;
   });
-  request.resume(); // only its end is to come
+  request.resume(); // the payload bypasses this stream, so it only emits its end
   request.on('end', () => {
-    // Its connection may close before the parser has all content.
+    // The connection may close before the parser has received all content.
     ending = true;
     socket.afterTurn(() => finish(outcome(trailers, request, parser.atBoundary)));
   });
@@ -129,8 +129,7 @@ export function callStream({ endpoint, tls, method, headers, token, dialTimeoutM
       done = true;
       stopTimers();
       request.on('error', () => {});
-      // Destroy the session only after the reset is written: the member would otherwise have to
-      // notice the broken connection.
+      // Destroy the session only after the reset is written. Otherwise the member would have to detect the broken connection.
       if (!socket.connected) {
         session.destroy();
         return;
@@ -160,7 +159,7 @@ function headersOf(endpoint: Endpoint, method: string, token: string | undefined
   };
 }
 
-/** @returns undefined for a call that ended well */
+/** @returns undefined if the call succeeded */
 function outcome(trailers: IncomingHttpHeaders | undefined, request: ClientHttp2Stream, atBoundary: boolean): Error | undefined {
   const status = trailers?.['grpc-status'];
   if (trailers === undefined || status === undefined) {
@@ -180,7 +179,7 @@ function decode(text: string): string {
   }
 }
 
-/** While the socket is held, no answer can come. */
+/** No ping response can arrive while the socket is held, so the timeout is extended. */
 function keepAlive(session: ClientHttp2Session, socket: ContentSocket, dead: () => void): { stop(): void; extend(): void } {
   let waiting: NodeJS.Timeout | undefined;
   const every = setInterval(() => {

@@ -1,4 +1,4 @@
-/** Cluster and member ids as etcd prints them: lower-case hex without padding. */
+/** Formats a cluster or member ID as etcd prints it: lowercase hex without padding. */
 export function hex(id: bigint): string {
   return id.toString(16);
 }

@@ -1,6 +1,6 @@
 /**
- * Reads and conditionally writes single keys of a live cluster. After an unclear failure the caller must
- * read before it writes again: etcd may have carried out the transaction, and its condition may hold again.
+ * Reads and conditionally writes individual keys of a live cluster. After an ambiguous failure the caller must read
+ * before it writes again: etcd may have applied the transaction, and its condition may hold again.
  */
 import { asError, WardenError } from '../errors.ts';
 import { parseKeyValue } from '../mvcc/key-value.ts';
@@ -29,36 +29,32 @@ export interface ConditionalPut {
   readonly lease: bigint | 'keep';
 }
 
-/**
- * `changed`: a condition failed, so nothing was written. `unclear`: the answer was lost; read
- * before anything else.
- */
+/** `changed`: a condition failed, so nothing was written. `unclear`: the response was lost, so read the keys first. */
 export type PutOutcome = { readonly outcome: 'put' | 'changed' } | { readonly outcome: 'unclear'; readonly error: WardenError };
 
-/** Equal exactly when the bytes are equal. */
+/** Encodes a key as a string. Two strings are equal exactly when the bytes are equal. */
 export function keyText(key: Buffer): string {
   return key.toString('latin1');
 }
 
-/** Concurrent reads. A value has at most 1.5 MiB by default, so 16 answers need 24 MiB. */
+/** A value is at most 1.5 MiB by default, so 16 responses need 24 MiB. */
 const READS_AT_ONCE = 16;
 const MAX_REPLY = 64 * 1024 * 1024;
 /** etcd allows 128 by default (--max-txn-ops), counted separately for conditions and operations. */
 const KEYS_PER_PROBE = 100;
-/** Compare.result. */
+/** The LESS value of Compare.result. */
 const COMPARE_LESS = 2;
 
 const UNCLEAR = new Set<WardenError['code']>(['unreachable', 'timeout', 'no-quorum', 'request-timed-out', 'tls-failed', 'etcd-failed']);
 /**
- * etcd itself refuses requests above --max-request-bytes or --max-txn-ops. When a request exceeds
- * the limit by more than 512 KiB, its gRPC server refuses it first, in other words; and so does our
- * own client above gRPC's limit.
+ * etcd rejects requests above --max-request-bytes or --max-txn-ops. If a request exceeds the limit by more than 512
+ * KiB, its gRPC server rejects it first, with a different text. So does our own client above gRPC's limit.
  */
 const TOO_LARGE = /request is too large|too many operations|received message (after decompression )?larger than max|send message larger/i;
-/** Refusals before the proposal. */
+/** etcd returns these errors before it proposes the transaction. */
 const REFUSED = /duplicate key|requested lease not found/;
 
-/** Nothing was written, and a smaller transaction may pass. */
+/** Whether the request was too large. Nothing was written, and a smaller transaction may succeed. */
 export function refusedForSize(error: WardenError): boolean {
   return TOO_LARGE.test(upstreamMessage(error));
 }
@@ -74,9 +70,9 @@ export class KeysClient {
   }
 
   /**
-   * Reads the existing ones of these keys, each linearizable, but not all at the same revision.
-   * @returns by {@link keyText}
-   * @throws WardenError `permission-denied`, or why no endpoint answers
+   * Reads those keys that exist. Each read is linearizable, but they are not all at the same revision.
+   * @returns a map keyed by {@link keyText}
+   * @throws WardenError `permission-denied`, or the reason why no endpoint responds
    */
   async read(keys: readonly Buffer[], signal: AbortSignal | undefined): Promise<Map<string, LiveKey>> {
     const found = new Map<string, LiveKey>();
@@ -85,8 +81,8 @@ export class KeysClient {
   }
 
   /**
-   * Sends one range for each key. One transaction could read them all, but while NOSPACE is armed,
-   * etcd before 3.4.20 and from 3.5.0 to 3.5.6 refuses even transactions that only read.
+   * Sends one Range request per key. One transaction could read them all, but while NOSPACE is active, etcd before
+   * 3.4.20 and from 3.5.0 to 3.5.6 rejects even read-only transactions.
    */
   async #read(keys: readonly Buffer[], into: Map<string, LiveKey>, signal: AbortSignal | undefined): Promise<void> {
     try {
@@ -103,8 +99,8 @@ export class KeysClient {
   }
 
   /**
-   * Asks etcd whether these keys may be written, without writing them. etcd checks permissions before the
-   * condition, which never holds here: no revision is negative. This also detects NOSPACE and a lost quorum.
+   * Checks whether these keys may be written, without writing them. etcd checks permissions before the condition, which
+   * never holds here because no revision is negative. This also detects NOSPACE and lost quorum.
    * @throws WardenError `permission-denied`, `no-space`, `no-quorum` and so on
    */
   async probe(keys: readonly Buffer[], signal: AbortSignal | undefined): Promise<void> {
@@ -113,7 +109,7 @@ export class KeysClient {
     for (let at = 0; at < keys.length; at += KEYS_PER_PROBE) {
       const some = keys.slice(at, at + KEYS_PER_PROBE);
       try {
-        await this.#client.run('asking whether the keys may be written', signal, ({ call }) =>
+        await this.#client.run('checking write permission for the keys', signal, ({ call }) =>
           call(TXN, {
             compare: [{ key: some[0] ?? first, target: COMPARE_MOD, result: COMPARE_LESS, modRevision: 0n }],
             success: some.map((key) => ({ requestPut: { key } })),
@@ -126,15 +122,15 @@ export class KeysClient {
   }
 
   /**
-   * Writes all keys in one transaction, or none. Sends it once, to one endpoint.
-   * @throws WardenError when etcd refused it for a permission or its size, so nothing was written;
-   *   `no-space`, after which it may have been written
+   * Writes all keys atomically in one transaction, which is sent once, to one endpoint.
+   * @throws WardenError if etcd rejected it for a missing permission or its size, so nothing was written; `no-space`,
+   *   after which it may have been written
    */
   async put(puts: readonly ConditionalPut[], signal: AbortSignal | undefined): Promise<PutOutcome> {
     let sent = false;
     try {
       const reply = await this.#client.run(`putting ${count(puts.length, 'key')}`, signal, async ({ call }) => {
-        // After an unclear failure the client tries the next endpoint. Here the caller must read first.
+        // After an ambiguous failure the client would try the next endpoint, but the caller must read first.
         if (sent) return undefined;
         sent = true;
         try {
@@ -145,13 +141,12 @@ export class KeysClient {
             })),
           });
         } catch (error) {
-          // etcd checks the token first, so this transaction was not carried out: the same endpoint
-          // gets it again with a new token.
+          // etcd checks the token first, so the transaction was not applied. It is resent to the same endpoint with a new token.
           if (tokenRefused(error)) sent = false;
           throw error;
         }
       });
-      if (reply === undefined) return { outcome: 'unclear', error: new WardenError('timeout', 'the answer to a transaction was lost') };
+      if (reply === undefined) return { outcome: 'unclear', error: new WardenError('timeout', 'the response to a transaction was lost') };
       return { outcome: reply.succeeded ? 'put' : 'changed' };
     } catch (error) {
       const known = this.#explain(error, 'write');
@@ -161,14 +156,14 @@ export class KeysClient {
     }
   }
 
-  /** The cluster that answered the last read. */
+  /** The cluster that served the last read. */
   clusterId(): bigint | undefined {
     return this.#clusterId;
   }
 
   async leaseLives(lease: bigint, signal: AbortSignal | undefined): Promise<boolean> {
     try {
-      const reply = await this.#client.run(`asking for lease ${lease.toString(16)}`, signal, ({ call }) => call(LEASE_TTL, lease));
+      const reply = await this.#client.run(`checking lease ${lease.toString(16)}`, signal, ({ call }) => call(LEASE_TTL, lease));
       return reply.left > 0n;
     } catch (error) {
       if (upstreamMessage(error).includes('lease not found')) return false;

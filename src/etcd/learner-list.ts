@@ -1,12 +1,12 @@
 /**
- * The member list, if only a learner can be asked. It refuses the question for the list, but sends snapshots, and the
- * list is in each of them.
+ * Reads the member list when only a learner is reachable. A learner rejects MemberList but serves snapshots, and every
+ * snapshot contains the list.
  */
 import { asError } from '../errors.ts';
 import { withMember } from './member.ts';
 import type { ClusterAccess, ListedMember, MemberStatus } from './types.ts';
 
-/** A snapshot may have to be read almost to its end. So the daemon, which looks every minute, remembers the list. */
+/** The list is cached because the daemon probes every minute, and a snapshot may have to be read almost to its end. */
 const KEPT_MS = 10 * 60_000;
 const LONGEST_MS = 15_000;
 
@@ -18,7 +18,7 @@ interface Kept {
 
 const kept = new WeakMap<ClusterAccess, Kept>();
 
-/** @returns why there is no list, if it cannot be read in time */
+/** @returns the members, or the error if the list cannot be read in time */
 export async function listOfLearner(
   access: ClusterAccess,
   { clusterId, endpoint }: Pick<MemberStatus, 'clusterId' | 'endpoint'>,

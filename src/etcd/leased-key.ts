@@ -1,7 +1,7 @@
 /**
- * A key that exists while its holder lives: created only if absent, and bound to a lease that the holder
- * renews. The lock and the election use it. The holder chooses the lease id, and writes a unique name
- * into the key. So a call that is repeated after an unclear failure recognizes its own earlier success.
+ * A key that exists while its holder is alive: it is created only if absent, and attached to a lease that the holder
+ * renews. The cluster lock and leader election use it. The holder chooses the lease ID and writes a unique name into
+ * the key, so a call that is retried after an ambiguous failure recognizes its own earlier success.
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -14,16 +14,16 @@ import { LEASE_TTL } from './lease-ttl.ts';
 import { readKey, swapKey } from './single-key.ts';
 import { within } from './time-limit.ts';
 
-/** The content of the key, readable with etcdctl. */
+/** The value of the key, readable with etcdctl. */
 export interface Holder {
-  /** Host, process id and a random part. */
+  /** The host name, process ID and a random suffix. */
   readonly holder: string;
   readonly purpose: string;
-  /** RFC 3339. */
+  /** An RFC 3339 timestamp. */
   readonly since: string;
 }
 
-/** The id of the cluster in which the key was written, in hex. Older versions wrote none. */
+/** `cluster` is the hex ID of the cluster in which the key was written. It may be absent. */
 interface Stored extends Holder {
   readonly cluster?: string | undefined;
 }
@@ -35,24 +35,24 @@ export type Acquired =
 
 const EXPIRY_MS = 2_000;
 const LOOK_AGAIN_MS = 1_000;
-/** After so many questions without an answer the holder counts as alive. */
+/** The holder is assumed to be alive after this many polls without a response. */
 const SILENT_LOOKS = 10;
 
 interface Present {
   readonly holder: Holder;
   readonly modRevision: bigint;
   /**
-   * The holder does not hold the key any more, in one of two cases. The lease ended more than a second
-   * ago: while CORRUPT is armed, etcd revokes no lease, not even an expired one
-   * (server/etcdserver/apply/corrupt.go). Or the key was written in another cluster: a backup has the
-   * lock under which it was taken, and each restore brings it back with a fresh lease.
+   * The holder no longer holds the key, for one of two reasons. Either the lease expired more than a second ago: while
+   * CORRUPT is active, etcd revokes no leases, not even expired ones (server/etcdserver/apply/corrupt.go). Or the key
+   * was written in a different cluster: a backup contains the lock under which it was taken, and each restore brings it
+   * back with a fresh lease.
    */
   readonly dead: boolean;
-  /** The key has no lease: it was written by hand, and stays until it is deleted. */
+  /** The key has no lease: it was written manually and remains until it is deleted. */
   readonly stays: boolean;
 }
 
-/** Another process changed the key between two requests. */
+/** The holder that is reported when another process changed the key between two requests. */
 const UNKNOWN: Holder = { holder: 'unknown process', purpose: '', since: '' };
 
 export class LeasedKey {
@@ -61,9 +61,9 @@ export class LeasedKey {
   readonly #value: Holder;
   readonly #ttlSeconds: number;
   #lease = 0n;
-  /** The cluster in which the key was acquired: it protects nothing in another one. */
+  /** The cluster in which the key was acquired. It protects nothing in any other cluster. */
   #clusterId: bigint | undefined;
-  /** performance.now() until which etcd keeps the lease for certain, counted from before the request. */
+  /** The performance.now() time until which the lease is guaranteed, measured from before the request. */
   #until = 0;
 
   constructor(client: CoordinationClient, key: string, value: Holder, ttlSeconds: number) {
@@ -77,7 +77,7 @@ export class LeasedKey {
     return this.#clusterId;
   }
 
-  /** By the clock of this machine. */
+  /** Whether the lease is still valid according to the local clock. */
   get alive(): boolean {
     return performance.now() < this.#until;
   }
@@ -85,7 +85,7 @@ export class LeasedKey {
   /** Once acquired, the key can only be acquired again in the same cluster; see {@link leave}. */
   async acquire(signal: AbortSignal | undefined): Promise<Acquired> {
     try {
-      // Read first: to grant and revoke a lease costs two writes for every attempt of a waiting daemon.
+      // Read first: granting and revoking a lease would cost two writes for every attempt by a standby daemon.
       const present = await this.#present(signal);
       if (present !== undefined && !present.dead && present.holder.holder !== this.#value.holder)
         return { outcome: 'held-by-other', holder: present.holder, stays: present.stays };
@@ -93,12 +93,12 @@ export class LeasedKey {
       const lease = newLeaseId();
       const asked = performance.now();
       const ttlSeconds = this.#ttlSeconds;
-      const { found, clusterId } = await this.#run(`taking ${this.#key}`, signal, async (attempt) => {
+      const { found, clusterId } = await this.#run(`acquiring ${this.#key}`, signal, async (attempt) => {
         await grant(attempt, lease, ttlSeconds);
         return { found: await this.#create(attempt, lease, dead), clusterId: attempt.clusterId };
       });
       if (found !== undefined && found.holder !== this.#value.holder) {
-        await this.#revoke(lease, signal).catch(() => {}); // the lease ends by itself
+        await this.#revoke(lease, signal).catch(() => {}); // the lease expires anyway
         return { outcome: 'held-by-other', holder: found };
       }
       this.#lease = lease;
@@ -112,15 +112,15 @@ export class LeasedKey {
     }
   }
 
-  /** Ignores a holder that is {@link Present.dead}. @throws WardenError when etcd cannot tell */
+  /** Ignores a holder that is {@link Present.dead}. @throws WardenError if the key cannot be read */
   async read(signal: AbortSignal | undefined): Promise<Holder | undefined> {
     const present = await this.#present(signal);
     return present === undefined || present.dead ? undefined : present.holder;
   }
 
   /**
-   * The holder, if it is another process. If the key is gone, it is no longer {@link alive} here either.
-   * @throws WardenError when etcd cannot tell
+   * Returns the holder if it is another process. If the key is gone, {@link alive} becomes false too.
+   * @throws WardenError if the key cannot be read
    */
   async otherHolder(signal: AbortSignal | undefined): Promise<Holder | undefined> {
     const present = await this.read(signal);
@@ -130,14 +130,14 @@ export class LeasedKey {
   }
 
   /**
-   * `lost`: the lease or the key is gone, or the endpoints belong to another cluster. `unclear`: only
-   * {@link alive} can tell. The key is read after each renewal, because etcd may renew a lease that it
-   * is just revoking: before 3.4.38, 3.5.23 and 3.6.5, and again since 3.7 with FastLeaseKeepAlive.
+   * `lost`: the lease or the key is gone, or the endpoints belong to a different cluster. `unclear`: rely on {@link
+   * alive}. The key is read after each renewal, because etcd may renew a lease that it is revoking: before 3.4.38,
+   * 3.5.23 and 3.6.5, and again since 3.7 with FastLeaseKeepAlive.
    */
   async renew(signal: AbortSignal | undefined): Promise<'renewed' | 'lost' | 'unclear'> {
     const asked = performance.now();
-    // One renewal must end before the next, and one endpoint gets half of that time: a member that
-    // is frozen by a defragmentation accepts the call and does not answer.
+    // A renewal must finish before the next one is due, and each endpoint gets half of that time. A member that is
+    // blocked by a defragmentation accepts the call but does not respond.
     const periodMs = Math.ceil((this.#ttlSeconds * 1000) / 3);
     try {
       const ttl = await within(periodMs, signal, (inTime) =>
@@ -158,10 +158,9 @@ export class LeasedKey {
   }
 
   /**
-   * Only a renewal of the lease proves that the other holder lives: a restored cluster can have the id of
-   * the old one, and bring back the key of a dead process with a fresh lease. So this watches the
-   * remaining time until it rises, or the lease ends. A key that disappears before its lease ends was
-   * released by a living holder.
+   * Only a lease renewal proves that the other holder is alive: a restored cluster can have the same ID as the old one,
+   * and bring back the key of a dead process with a fresh lease. So this polls the remaining TTL until it increases or
+   * the lease expires. A key that disappears before its lease expires was released by a live holder.
    */
   async holderLives(signal: AbortSignal | undefined): Promise<boolean> {
     let before: { readonly lease: bigint; readonly ttl: number; readonly untilMs: number } | undefined;
@@ -179,7 +178,7 @@ export class LeasedKey {
     return true;
   }
 
-  /** Gives up the cluster in which the key was held, because most endpoints now belong to another one. */
+  /** Abandons the cluster in which the key was held, because a majority of the endpoints now belong to a different one. */
   leave(): void {
     this.#until = 0;
     this.#lease = 0n;
@@ -187,7 +186,7 @@ export class LeasedKey {
     this.#client.chooseAgain();
   }
 
-  /** Revokes the lease, and so removes the key. That works even while NOSPACE is armed. */
+  /** Revokes the lease, which deletes the key. This works even while NOSPACE is active. */
   async release(signal?: AbortSignal): Promise<void> {
     this.#until = 0;
     if (this.#lease === 0n) return;
@@ -206,16 +205,16 @@ export class LeasedKey {
     const { modRevision } = kv;
     const stays = kv.lease === 0n;
     if (cluster !== undefined && cluster !== hex(clusterId)) return { holder, modRevision, dead: true, stays };
-    // The remaining time is cut to whole seconds: at 0 the lease may still live, so only -1 counts as expired.
+    // The remaining TTL is truncated to seconds. At 0 the lease may still be valid, so only -1 counts as expired.
     const ttl = stays || holder.holder === this.#value.holder ? undefined : await this.#secondsLeft(kv.lease, signal);
     return { holder, modRevision, dead: ttl !== undefined && ttl < 0, stays };
   }
 
-  /** Undefined when etcd does not answer, for example because the leader is frozen. */
+  /** Returns undefined if etcd does not respond, for example because the leader is blocked. */
   async #secondsLeft(lease: bigint, signal: AbortSignal | undefined): Promise<number | undefined> {
     try {
       return await within(EXPIRY_MS, signal, (inTime) =>
-        this.#run(`asking for the lease of ${this.#key}`, inTime, async ({ call }) => Number((await call(LEASE_TTL, lease)).left)),
+        this.#run(`checking the lease of ${this.#key}`, inTime, async ({ call }) => Number((await call(LEASE_TTL, lease)).left)),
       );
     } catch (error) {
       if (signal?.aborted === true) throw error;
@@ -223,7 +222,7 @@ export class LeasedKey {
     }
   }
 
-  /** @returns seconds left; 0 = lost */
+  /** @returns the remaining seconds, or 0 if the key is lost */
   async #keepAlive(attempt: Attempt): Promise<number> {
     const ttl = await keepAliveOnce(attempt, this.#lease);
     if (ttl <= 0) return 0;
@@ -243,7 +242,7 @@ export class LeasedKey {
     if (found === undefined) return UNKNOWN;
     const present = parseHolder(found.value.toString());
     if (found.modRevision !== dead && (present.holder !== this.#value.holder || found.lease === lease)) return present;
-    // The key belongs to a dead process, or to an earlier lease of this process, with which it would end.
+    // The key belongs to a dead process, or to an earlier lease of this process and would expire with that lease.
     const moved = await swapKey(attempt, { ...own, modRevision: found.modRevision });
     return moved.done ? undefined : UNKNOWN;
   }
@@ -264,8 +263,8 @@ export class LeasedKey {
 }
 
 /**
- * The endpoint that answered belongs to another cluster, or the endpoints belong to several without
- * a majority.
+ * Whether the endpoint that responded belongs to a different cluster, or the endpoints belong to several clusters and
+ * none has a majority.
  */
 export function fromOtherCluster(error: unknown): error is WardenError {
   return error instanceof WardenError && error.code === 'cluster-ids-disagree';
@@ -275,20 +274,20 @@ async function grant({ call }: Attempt, lease: bigint, ttlSeconds: number): Prom
   try {
     await call(LEASE_GRANT, { id: lease, ttl: BigInt(ttlSeconds) });
   } catch (error) {
-    // An earlier attempt granted it, and the answer was lost.
+    // An earlier attempt granted the lease, and the response was lost.
     if (!upstreamMessage(error).includes('lease already exists')) throw error;
   }
 }
 
 /**
- * etcd renews over a stream. One message each way leaves nothing open between renewals.
- * @returns seconds left, 0 = gone
+ * etcd renews leases over a stream. Exchanging a single message leaves no stream open between renewals.
+ * @returns the remaining seconds, or 0 if the lease is gone
  */
 function keepAliveOnce({ converse }: Attempt, lease: bigint): Promise<number> {
   return converse(LEASE_KEEP_ALIVE, { id: lease }, { answered: ({ ttl }) => Number(ttl), ends: true });
 }
 
-/** 62 random bits: positive, and never 0, which asks etcd to choose. */
+/** Returns 62 random bits. The ID is positive and never 0, which would let etcd choose the ID. */
 function newLeaseId(): bigint {
   return (randomBytes(8).readBigUInt64BE() & 0x3fff_ffff_ffff_ffffn) | 1n;
 }
@@ -306,12 +305,12 @@ function parseHolder(text: string): Stored {
       };
     }
   } catch {
-    // Written by hand.
+    // The key was written manually.
   }
   return { holder: text.slice(0, 100) || UNKNOWN.holder, purpose: '', since: '' };
 }
 
-/** For example `host pid 12 (backup of a) since 2026-…`: without the random words that only tell holders apart. */
+/** For example `host pid 12 (backup of a) since 2026-…`. Omits the random suffixes that only make holders unique. */
 export function describeHolder({ holder, purpose, since }: Holder): string {
   return `${holder.replace(/( pid \d+)(?: [\da-f]{6})+$/, '$1')}${purpose === '' ? '' : ` (${purpose})`}${since === '' ? '' : ` since ${since}`}`;
 }

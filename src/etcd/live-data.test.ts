@@ -4,7 +4,7 @@ import { WardenError } from '../errors.ts';
 import type { KeyValue } from '../mvcc/key-value.ts';
 import { type LiveReading, QUICK_LOOK, type Range, readKeys } from './live-data.ts';
 
-/** Answers like etcd, from these keys and the lengths of their values. */
+/** Simulates etcd's Range for these keys and value lengths. */
 function rangeOf(sizes: Readonly<Record<string, number>>, asked: string[] = []): Range {
   const all = Object.keys(sizes).toSorted();
   return async ({ key, rangeEnd, limit = 0n, countOnly = false, keysOnly = false }) => {
@@ -22,7 +22,7 @@ const keys = (prefix: string, count: number, size: number): [string, number][] =
   Array.from({ length: count }, (_, index) => [`${prefix}${String(index).padStart(4, '0')}`, size]);
 const { signal } = new AbortController();
 
-/** Reads keys and sizes by their folder. */
+/** Sums up keys and sizes by directory. */
 async function measure(range: Range, mostBytes: number, bounds: LiveReading['bounds'] = {}) {
   let found = new Map<string, [keys: number, bytes: number]>();
   const begin = () => {
@@ -36,7 +36,7 @@ async function measure(range: Range, mostBytes: number, bounds: LiveReading['bou
   return { amount, folders: Object.fromEntries([...found].map(([folder, counts]) => [folder, counts.map(Math.round)])) };
 }
 
-describe('the live data', () => {
+describe('live data', () => {
   const flood = Object.fromEntries([...keys('/good/', 50, 100), ...keys('/bad/', 400, 900), ...keys('/late/', 10, 50), ['alone', 9]]);
   const folders = { '/bad/': [400, 400 * 909], '/good/': [50, 50 * 110], '/late/': [10, 600], '': [1, 14] };
 
@@ -45,7 +45,7 @@ describe('the live data', () => {
     expect(await measure(rangeOf(flood), 1e9)).toEqual({ amount: { keys: 461, whole: true, bytes, missed: 0 }, folders });
   });
 
-  test('is estimated beyond the limit, from few keys of each prefix', async () => {
+  test('is estimated from a few keys per prefix beyond the limit', async () => {
     const asked: string[] = [];
     const { amount, folders: estimated } = await measure(rangeOf(flood, asked), 1000);
     expect(amount).toMatchObject({ keys: 461, whole: false, missed: 0 });
@@ -53,13 +53,13 @@ describe('the live data', () => {
     expect(asked.length).toBeLessThan(40);
   });
 
-  test('can be a part of the keys', async () => {
+  test('can be restricted to a key range', async () => {
     const bounds = { from: Buffer.from('/bad/0100'), to: Buffer.from('/good/0010') };
     for (const mostBytes of [1e9, 1000])
       expect((await measure(rangeOf(flood), mostBytes, bounds)).folders).toEqual({ '/bad/': [300, 300 * 909], '/good/': [10, 1100] });
   });
 
-  test('comes in smaller pages if one is too large for an answer', async () => {
+  test('is read in smaller pages if a page exceeds the response size limit', async () => {
     const limits: bigint[] = [];
     const whole = rangeOf(Object.fromEntries([...keys('/a/', 100, 10), ...keys('/b/', 20, 1000)]));
     const narrow: Range = async (request) => {

@@ -1,6 +1,6 @@
 /**
- * Reads the live keys of one member with their values, page by page, without disturbing its other clients: it serves the pages
- * from its own data, and rests between them. Beyond a limit, only the keys of each prefix are counted, and a few of them read.
+ * Reads the live keys and values of one member page by page, without disturbing its other clients: reads are
+ * serializable, with a pause between pages. Beyond a limit, the keys of each prefix are only counted and sampled.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { WardenError } from '../errors.ts';
@@ -12,21 +12,24 @@ import type { PageRequest, RangePage } from './range-page.ts';
 import type { ClusterAccess } from './types.ts';
 
 export interface LiveLimits {
-  /** Of keys and values, and of time. */
+  /** The limits of the full scan: bytes of keys and values, and duration. */
   readonly mostBytes: number;
   readonly mostMs: number;
-  /** For an estimate, after that. */
+  /** The limits of the estimate that follows an incomplete scan. */
   readonly prefixes: number;
   readonly estimateMs: number;
 }
 
-/** Read in a second or two, and little beside a snapshot. A busy machine needs longer. */
+/** This much data is read in a second or two and is small compared with a snapshot. A busy host takes longer. */
 export const QUICK_LOOK: LiveLimits = { mostBytes: 64 * 1024 * 1024, mostMs: 8_000, prefixes: 200, estimateMs: 3_000 };
 
 export interface LiveReading {
-  /** A prefix of the key, such as its folder; an empty one for none. Each costs etcd a look at all keys after it, so few are best. */
+  /**
+   * Returns a prefix of the key, such as its directory, or an empty buffer. For each prefix etcd scans all keys after
+   * it, so fewer are better.
+   */
   readonly prefixOf: (key: Buffer) => Buffer;
-  /** Called once, and again if an estimate begins anew. @returns takes each key, and how many keys it stands for */
+  /** Called once, and again if the scan restarts as an estimate. @returns a callback for each key and the number of keys it represents */
   readonly begin: () => (record: KeyValue, weight: number) => void;
   readonly limits: LiveLimits;
   readonly bounds?: LiveRangeBounds;
@@ -34,31 +37,31 @@ export interface LiveReading {
 
 export interface LiveAmount {
   readonly keys: number;
-  /** Keys and values that were read; the database needs somewhat more. */
+  /** The size of the keys and values that were read. The database needs somewhat more. */
   readonly bytes: number;
-  /** False when there is more data than was read: then all keys were given in samples. */
+  /** False if there is more data than was read. All keys were then reported as samples. */
   readonly whole: boolean;
-  /** Keys that no sample stands for, because the time was over. */
+  /** The number of keys that no sample represents, because time ran out. */
   readonly missed: number;
 }
 
 const PAGE_BYTES = 4 * 1024 * 1024;
 const FIRST_PAGE_KEYS = 16;
-/** etcd puts a whole page into its memory, and larger values can follow. */
+/** etcd loads a complete page into memory, and larger values may follow. */
 const MOST_PAGE_KEYS = 500;
-/** So many times as many keys as the last page can the next one have. */
+/** A page may have this many times as many keys as the previous page. */
 const GROWTH = 4;
 
 const SAMPLED_KEYS = 4n;
-/** Where the samples of a prefix begin, because the sizes of neighbours are alike. */
+/** The samples of a prefix start at several positions, because adjacent keys have similar sizes. */
 const SAMPLED_AT = ['', '4', 'b', 'm'].map((text) => Buffer.from(text));
 
-/** For etcd this is the least key, and as an end "no end". */
+/** etcd treats this as the lowest key, and as "no upper bound" in a range end. */
 const NUL = Buffer.alloc(1);
 
 export type Range = (request: PageRequest) => Promise<Pick<RangePage, 'count' | 'more' | 'records'>>;
 
-/** @throws WardenError `permission-denied`, or why the member does not answer */
+/** @throws WardenError `permission-denied`, or the reason why the member does not respond */
 export function readLiveData(access: ClusterAccess, endpoint: string, reading: LiveReading, signal: AbortSignal): Promise<LiveAmount> {
   return withMember(access, endpoint, (client) =>
     readKeys((request) => client.page({ ...request, serializable: true }, signal), reading, signal),
@@ -86,8 +89,8 @@ interface Span {
 }
 
 /**
- * For each page, etcd counts all keys up to the end of the range. So the range ends with the prefix, if more than a page has the same
- * one. Each prefix begins with a small page, because the sizes of neighbours are alike.
+ * For each page, etcd counts all keys up to the end of the range. So if a prefix spans more than a page, the range is
+ * limited to that prefix. Each prefix starts with a small page, because only adjacent keys have similar sizes.
  */
 async function readPages(
   range: Range,
@@ -130,7 +133,7 @@ async function readPages(
   return { seen, bytes, isEnd: false };
 }
 
-/** Goes from prefix to prefix, and skips the keys between. @returns for how many keys there are samples */
+/** Samples each prefix and skips the remaining keys. @returns the number of keys that the samples represent */
 async function estimate(range: Range, { key: first, rangeEnd: last }: Span, { prefixOf, begin, limits }: LiveReading): Promise<number> {
   const take = begin();
   const endMs = performance.now() + limits.estimateMs;
@@ -155,7 +158,7 @@ async function estimate(range: Range, { key: first, rangeEnd: last }: Span, { pr
   return covered;
 }
 
-/** The first key after all that begin with this prefix. Undefined: there is none before `last`. */
+/** Returns the first key after all keys with this prefix, or undefined if there is none before `last`. */
 function endOf(prefix: Buffer, last: Buffer): Buffer | undefined {
   const at = prefix.findLastIndex((byte) => byte < 0xff);
   if (at === -1) return undefined;

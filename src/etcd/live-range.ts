@@ -1,6 +1,6 @@
 /**
- * Reads the keys of a live cluster at one revision, in order, page by page, linearizable. Pages have no
- * values: a comparison by revision needs none, and they would make the length of a page unpredictable.
+ * Reads the keys of a live cluster at one revision, in order, with linearizable paged reads. Pages contain no values: a
+ * comparison by revision does not need them, and they would make the page size unpredictable.
  */
 import { WardenError } from '../errors.ts';
 import { parseKeyValue } from '../mvcc/key-value.ts';
@@ -22,11 +22,11 @@ export interface LiveRangeBounds {
   readonly to?: Buffer | undefined;
 }
 
-/** A key without its value takes some 100 bytes. */
+/** A key without its value takes about 100 bytes. */
 const PAGE_KEYS = 1000n;
 const MAX_REPLY = 64 * 1024 * 1024;
 
-/** For etcd this is the least key, and as an end "no end" (RangeRequest in api/etcdserverpb). */
+/** etcd treats this as the lowest key, and as "no upper bound" in a range end (RangeRequest in api/etcdserverpb). */
 const NUL = Buffer.alloc(1);
 
 export class LiveRange {
@@ -40,8 +40,8 @@ export class LiveRange {
   }
 
   /**
-   * Sets the revision for all reads: `at`, or the newest.
-   * @throws WardenError `permission-denied`, or why no endpoint answers
+   * Pins the revision for all reads: `at`, or the latest.
+   * @throws WardenError `permission-denied`, or the reason why no endpoint responds
    */
   async pin(bounds: LiveRangeBounds, signal: AbortSignal, at?: bigint): Promise<{ readonly clusterId: bigint; readonly revision: bigint }> {
     if (this.#pinned !== undefined) return this.#pinned;
@@ -51,8 +51,8 @@ export class LiveRange {
   }
 
   /**
-   * In ascending order.
-   * @throws WardenError `revision-compacted` when the cluster compacts the revision meanwhile
+   * Yields the keys in ascending order.
+   * @throws WardenError `revision-compacted` if the cluster compacts the revision during the read
    */
   async *keys(bounds: LiveRangeBounds, signal: AbortSignal): AsyncGenerator<LiveRangeKey, void, undefined> {
     const { revision } = await this.pin(bounds, signal);
@@ -86,14 +86,14 @@ export class LiveRange {
 
   async #range(request: PageRequest, signal: AbortSignal): Promise<RangePage> {
     try {
-      // A repeated read does no harm.
+      // Reads are safe to retry.
       return await this.#client.run('reading keys', signal, ({ call }) => call(RANGE_PAGE, request));
     } catch (error) {
       if (!(error instanceof WardenError)) throw error;
       if (error.code === 'permission-denied') throw keysDenied(error, this.#user, 'read');
       if (error.code === 'revision-compacted')
         throw new WardenError('revision-compacted', `the cluster compacted revision ${this.#pinned?.revision ?? '?'} during the read`, {
-          hint: 'run the command again; with a prefix it takes less time',
+          hint: 'rerun the command; it takes less time with a prefix',
           cause: error,
         });
       throw error;

@@ -1,6 +1,6 @@
 /**
- * Looks once at a cluster: at its member list, and at the answer of each member. This works without quorum,
- * because members answer Status and the list from memory. A member that is down costs one deadline.
+ * Probes a cluster once: fetches the member list and the status of each member. This works without quorum, because
+ * members serve Status and MemberList from memory. A member that is down costs one timeout.
  */
 import { asError, WardenError } from '../errors.ts';
 import { silentLogger, type Logger } from '../telemetry/logger.ts';
@@ -25,18 +25,18 @@ export interface LookOptions {
   readonly signal?: AbortSignal | undefined;
   readonly logger?: Logger | undefined;
   /**
-   * Also send a linearizable read through every voter, to find those that take part in the quorum.
-   * Without quorum this costs a deadline.
+   * Also send a linearizable read through every voter, to find out which voters are part of the quorum. Without quorum
+   * this costs one timeout.
    */
   readonly reads?: boolean;
-  /** Chooses among the clusters that answer. Default, and for undefined: that of most endpoints. */
+  /** Chooses among the clusters that respond. If it is absent or returns undefined, the majority of the endpoints decides. */
   readonly choose?: (clusterIds: readonly bigint[]) => bigint | undefined;
 }
 
 /**
- * @throws WardenError the most telling error when no member answers; `cluster-ids-disagree` when
- *   the endpoints belong to different clusters without a majority; `separate-clusters` when
- *   endpoints with one cluster id lead to different etcds; `interrupted`
+ * @throws WardenError the most informative error if no member responds; `cluster-ids-disagree` if the endpoints belong
+ *   to different clusters and none has a majority; `separate-clusters` if endpoints with the same cluster ID belong to
+ *   separate clusters; `interrupted`
  */
 export async function lookAtCluster(access: ClusterAccess, options: LookOptions = {}): Promise<ClusterView> {
   const look = new Look(access, options);
@@ -44,7 +44,7 @@ export async function lookAtCluster(access: ClusterAccess, options: LookOptions 
     const view = await look.take();
     const { clusterId, members, quorum, notes } = view;
     const answering = members.filter(({ reachable }) => reachable).length;
-    (options.logger ?? silentLogger).debug({ cluster: access.name, clusterId: hex(clusterId), answering, quorum, notes }, 'members asked');
+    (options.logger ?? silentLogger).debug({ cluster: access.name, clusterId: hex(clusterId), answering, quorum, notes }, 'cluster probed');
     return view;
   } finally {
     look.close();
@@ -57,12 +57,12 @@ class Look {
   readonly #credentials: Credentials;
   readonly #clients = new Map<string, MemberClient>();
   readonly #answers = new Map<string, MemberStatus | Error>();
-  /** By address: milliseconds of a linearizable read through that voter, or why it failed. */
+  /** By address: the latency in milliseconds of a linearizable read through that voter, or its error. */
   readonly #reads = new Map<string, number | MemberError>();
   readonly #owners = new Map<string, ListedMember>();
-  /** Advertised addresses that lead to another etcd with the same cluster id. */
+  /** Advertised addresses that lead to a separate cluster with the same cluster ID. */
   readonly #separate = new Set<string>();
-  /** Advertised addresses that may have no token, and another cluster that answers there. */
+  /** Advertised addresses that must not receive a token, with the foreign member that responds there, if any. */
   readonly #unknown = new Map<string, { readonly refusal: WardenError; readonly foreign: Identity | undefined }>();
   readonly #notes: string[] = [];
 
@@ -94,7 +94,7 @@ class Look {
     if (!configured.some(isVoter)) {
       if (voters.length === 0) this.#notes.push(learnersText(list, listed));
       else {
-        // The list in the learner's data may be an old one.
+        // The member list in the learner's database may be stale.
         ({ list, listed } = await this.#memberList(voters));
         this.#noteOwners(list);
         found = await this.#findMembers(clusterId, list, [...found.values()]);
@@ -126,7 +126,7 @@ class Look {
 
   #checkSignal(): void {
     const { signal } = this.#options;
-    if (signal?.aborted === true) throw interruption(signal, `asking the members of ${this.#access.name}`);
+    if (signal?.aborted === true) throw interruption(signal, `probing the members of ${this.#access.name}`);
   }
 
   async #silence(): Promise<WardenError> {
@@ -134,22 +134,22 @@ class Look {
     const failures = [...this.#answers.values()].filter((answer) => answer instanceof Error);
     const silence = (await this.#wrongScheme()) ?? explainSilence(name, failures);
     if (silence.code === 'tls-failed') return silence;
-    // A refused connection leads to no port at all.
+    // Only a protocol error can come from a peer port. A refused connection means that nothing listens there.
     const odd = [...this.#answers].find(([, answer]) => answer instanceof WardenError && /protocol/i.test(upstreamMessage(answer)))?.[0];
     if (odd === undefined) return silence;
     const { signal = new AbortController().signal } = this.#options;
     const { clientUrlsBehind } = await import('./peers.ts');
     const clientUrls = await clientUrlsBehind(odd, tls, { signal, patienceMs: PEER_PATIENCE_MS });
     if (clientUrls === undefined) return silence;
-    return new WardenError('config-invalid', `${odd} is the address of a member for other members, not for clients`, {
-      hint: `use the client addresses of the cluster: ${clientUrls.length === 0 ? 'they usually end with port 2379' : `--endpoints ${clientUrls.join(',')}`}`,
+    return new WardenError('config-invalid', `${odd} is the peer address of a member, not a client address`, {
+      hint: `use the client addresses of the cluster: ${clientUrls.length === 0 ? 'they usually use port 2379' : `--endpoints ${clientUrls.join(',')}`}`,
       cause: silence,
     });
   }
 
   async #wrongScheme(): Promise<WardenError | undefined> {
     const { withOtherScheme } = await import('./other-scheme.ts');
-    // A login that failed gives all endpoints the error of one, so their texts tell nothing.
+    // A failed authentication gives all endpoints the same error, so the error texts are of no use here.
     const closed = [...this.#answers].flatMap(([url, answer]) =>
       answer instanceof WardenError && NO_ANSWER.has(answer.code) ? [url] : [],
     );
@@ -161,8 +161,8 @@ class Look {
     if (right === undefined) return undefined;
     const { name, tls } = this.#access;
     const secure = right.startsWith('https:');
-    return new WardenError('tls-failed', `cannot ask any member of ${name}: ${url} ${secure ? 'requires TLS' : 'speaks no TLS'}`, {
-      hint: `write ${right}${secure && tls?.caFile === undefined ? ', and set tls.caFile (--cacert) to the CA of the members' : ''}`,
+    return new WardenError('tls-failed', `cannot query any member of ${name}: ${url} ${secure ? 'requires TLS' : 'does not use TLS'}`, {
+      hint: `use ${right}${secure && tls?.caFile === undefined ? ', and set tls.caFile (--cacert) to the CA of the members' : ''}`,
     });
   }
 
@@ -181,7 +181,7 @@ class Look {
     return answer;
   }
 
-  /** In the order of the configuration, which decides between equal members. */
+  /** Returns the statuses in configured order, which breaks ties between members. */
   #configuredStatuses(): MemberStatus[] {
     return this.#credentials.endpoints.flatMap(({ url }) => {
       const answer = this.#answers.get(url);
@@ -193,7 +193,7 @@ class Look {
     if (this.#options.reads === true) await Promise.all(statuses.filter(isVoter).map((status) => this.#agrees(status)));
   }
 
-  /** Asks no address twice, because without quorum each read costs a deadline. */
+  /** Reads through each address only once, because without quorum each read costs one timeout. */
   async #agrees({ endpoint }: MemberStatus): Promise<boolean> {
     const result = this.#reads.get(endpoint) ?? (await this.#client(endpoint).linearizableRead(this.#options.signal).catch(memberErrorOf));
     this.#reads.set(endpoint, result);
@@ -206,9 +206,9 @@ class Look {
   }
 
   /**
-   * The list as confirmed by the quorum, or as a voter remembers it, the leader first. If only learners
-   * answer, it comes from the data of one. A member that just died sends none: then the members are those
-   * that answer.
+   * Returns the list as confirmed by the quorum, or else a voter's local copy, preferably the leader's. If only
+   * learners respond, the list comes from a learner's database. If no list can be read, for example because the member
+   * just died, the list consists of the members that responded.
    */
   async #memberList(statuses: readonly MemberStatus[]): Promise<{ list: readonly ListedMember[]; listed: ClusterView['listed'] }> {
     const { signal } = this.#options;
@@ -217,10 +217,10 @@ class Look {
       const stored = await listOfLearner(this.#access, learner, signal);
       this.#checkSignal();
       if (!(stored instanceof Error)) return { list: stored, listed: 'memory' };
-      this.#notes.push(`the member list in the data of ${learner.endpoint} cannot be read: ${stored.message}`);
+      this.#notes.push(`cannot read the member list from the database of ${learner.endpoint}: ${stored.message}`);
     }
     const voters = statuses.filter(isVoter).toSorted((a, b) => Number(b.role === 'leader') - Number(a.role === 'leader'));
-    // etcd 3.4 always answers from memory, but the successful read proves that a majority is there.
+    // etcd 3.4 always serves the list from memory, but the successful read proves that there is a quorum.
     const agreeing = voters.filter(({ endpoint }) => typeof this.#reads.get(endpoint) === 'number');
     const attempts = [
       ...agreeing.map(({ endpoint }) => ({ endpoint, linearizable: true })),
@@ -236,7 +236,7 @@ class Look {
         failures.add(asError(error).message);
       }
     }
-    if (voters.length > 0) this.#notes.push(`no member sends the member list: ${[...failures].join('; ')}`);
+    if (voters.length > 0) this.#notes.push(`no member returned the member list: ${[...failures].join('; ')}`);
     const list = statuses.map(({ memberId, endpoint, role }) => ({
       id: memberId,
       name: hex(memberId),
@@ -269,13 +269,12 @@ class Look {
     await Promise.all(
       list.map(async (member) => {
         const status = found.get(member.id);
-        // Behind a load balancer the next connection may lead to another member, so ask this one at
-        // its own address.
+        // Behind a load balancer the next connection may reach a different member, so query this member at its own address.
         if (status !== undefined && !(await isBalancer(this.#access, status.endpoint, member, list, this.#options.signal))) return;
         const own = discover ? await this.#askAdvertised(clusterId, member, configured) : undefined;
         if (own !== undefined) found.set(member.id, own);
         else if (status !== undefined) {
-          this.#notes.push(`${status.endpoint} is a load balancer, and ${labelOf(member)} does not answer at an address of its own`);
+          this.#notes.push(`${status.endpoint} is a load balancer, and ${labelOf(member)} does not respond at its own address`);
           found.set(member.id, { ...status, balanced: true });
         }
       }),
@@ -283,10 +282,7 @@ class Look {
     return found;
   }
 
-  /**
-   * Asks the advertised addresses of a member, one after the other. Only addresses that may be
-   * dialled get a password.
-   */
+  /** Tries the advertised addresses of a member one at a time. Credentials are never sent to an address that must not be dialed. */
   async #askAdvertised(clusterId: bigint, member: ListedMember, configured: readonly MemberStatus[]): Promise<MemberStatus | undefined> {
     for (const url of member.clientUrls) {
       const address = this.#dialable(member, url);
@@ -307,14 +303,14 @@ class Look {
     return undefined;
   }
 
-  /** Older releases answer Status without a token, but nothing else. */
+  /** Older releases serve Status without a token, but no other call. */
   async #refusalAt(address: string): Promise<WardenError | undefined> {
     const login = { signal: this.#options.signal, optional: false };
     const error = await this.#credentials.tokenAt(this.#credentials.parse(address), login).then(() => undefined, asError);
     return error instanceof WardenError && error.code === 'refused' ? error : undefined;
   }
 
-  /** A member that may have no token is not absent. */
+  /** A member that must not receive a token is not reported as absent. */
   async #noteUnknown(clusterId: bigint, address: string, refusal: WardenError): Promise<void> {
     this.#answers.delete(address);
     const identity = await this.#client(address)
@@ -334,7 +330,7 @@ class Look {
     } catch (error) {
       reason = asError(error).message;
     }
-    this.#notes.push(`not asking ${url}, which ${labelOf(member)} advertises: ${reason}`);
+    this.#notes.push(`skipping ${url}, advertised by ${labelOf(member)}: ${reason}`);
     return undefined;
   }
 
@@ -358,16 +354,16 @@ class Look {
   }
 
   #whySilent(member: ListedMember, own: readonly string[], silentAt: string | undefined): MemberError {
-    if (member.name === '') return { code: 'unreachable', message: 'it was added, but has never been started' };
+    if (member.name === '') return { code: 'unreachable', message: 'the member was added but has never been started' };
     if (silentAt !== undefined) return memberErrorOf(this.#answers.get(silentAt));
     const unknown = own.flatMap((url) => this.#unknown.get(url)?.refusal ?? [])[0];
     if (unknown !== undefined) return memberErrorOf(unknown);
     const elsewhere = own.find((url) => this.#answers.has(url));
     if (elsewhere !== undefined)
-      return { code: 'unreachable', message: `another member answers at ${elsewhere}`, otherMemberAt: elsewhere };
+      return { code: 'unreachable', message: `a different member responds at ${elsewhere}`, otherMemberAt: elsewhere };
     return {
       code: 'unreachable',
-      message: 'it advertises no address that can be reached from here',
+      message: 'the member advertises no address that is reachable from this host',
       hint: 'add its client address to --endpoints',
     };
   }

@@ -4,8 +4,8 @@ import { clusterThatCounts, distinct, type Identity, majorityOf, explainSilence 
 
 const at = (endpoint: string, clusterId: bigint, memberId: bigint): Identity => ({ endpoint, clusterId, memberId });
 
-describe('the cluster that counts', () => {
-  test('is the cluster of more than half of the members', () => {
+describe('cluster selection', () => {
+  test('selects the cluster of more than half of the members', () => {
     expect(majorityOf([])).toBeUndefined();
     expect(majorityOf([at('a', 1n, 1n)])).toBe(1n);
     expect(majorityOf([at('a', 2n, 9n), at('b', 1n, 1n), at('c', 1n, 2n)])).toBe(1n);
@@ -13,15 +13,15 @@ describe('the cluster that counts', () => {
     expect(majorityOf([at('a', 3n, 8n), at('b', 2n, 9n), at('c', 1n, 1n), at('d', 1n, 2n)])).toBeUndefined();
   });
 
-  test('a member under two addresses has one voice, and two members of one id in different clusters have two', () => {
+  test('a member with two addresses has one vote, and members with the same ID in different clusters have one each', () => {
     const twice = [at('a', 2n, 9n), at('localhost', 2n, 9n), at('b', 1n, 1n)];
     expect(distinct(twice)).toHaveLength(2);
     expect(majorityOf(twice)).toBeUndefined();
-    // The id of a member follows from its peer URLs and the token: one that was started as a new cluster may have the one it had before.
+    // A member ID is derived from the peer URLs and the cluster token, so a member that is restarted as a new cluster may keep its ID.
     expect(distinct([at('a', 2n, 1n), at('b', 1n, 1n)])).toHaveLength(2);
   });
 
-  test('without a majority, the only cluster with a quorum counts; otherwise the error names all endpoints', async () => {
+  test('without a majority, the only cluster with quorum is selected; otherwise the error lists all endpoints', async () => {
     const two = [at('http://a:1', 0xaan, 1n), at('http://b:1', 0xbbn, 2n)];
     const choose = (answers: readonly Identity[], ...working: bigint[]) =>
       clusterThatCounts('prod', answers, ({ clusterId }) => Promise.resolve(working.includes(clusterId)));
@@ -30,21 +30,21 @@ describe('the cluster that counts', () => {
     for (const working of [[], [0xaan, 0xbbn]])
       await expect(choose(two, ...working)).rejects.toMatchObject({
         code: 'cluster-ids-disagree',
-        message: expect.stringMatching(/prod .*http:\/\/a:1 of aa, http:\/\/b:1 of bb/) as string,
+        message: expect.stringMatching(/prod .*http:\/\/a:1 belongs to aa, http:\/\/b:1 belongs to bb/) as string,
       });
   });
 });
 
-test('without an answer the error has the most telling code, and each message once', () => {
+test('if no endpoint responds, the error has the most informative code and each message once', () => {
   const refused = new WardenError('unreachable', 'connection refused');
   const denied = new WardenError('permission-denied', 'not root', { hint: 'grant it' });
   const odd = new WardenError('etcd-failed', 'odd');
   expect(explainSilence('prod', [odd, refused, denied, denied])).toMatchObject({
     code: 'permission-denied',
-    message: 'cannot ask any member of prod: odd; connection refused; not root',
+    message: 'cannot query any member of prod: odd; connection refused; not root',
     hint: 'grant it',
   });
   expect(explainSilence('prod', [refused])).toMatchObject({ code: 'unreachable', hint: expect.stringContaining('--endpoints') as string });
   expect(explainSilence('prod', [new WardenError('timeout', 'late')])).toMatchObject({ code: 'timeout', hint: undefined });
-  expect(explainSilence('prod', [new Error('anything')])).toMatchObject({ code: 'unreachable', message: 'no endpoint of prod answers' });
+  expect(explainSilence('prod', [new Error('anything')])).toMatchObject({ code: 'unreachable', message: 'no endpoint of prod responds' });
 });

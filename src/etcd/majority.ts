@@ -1,4 +1,4 @@
-/** Which cluster counts when the endpoints of a configuration belong to several. */
+/** Selects the cluster to use when the configured endpoints belong to several. */
 import { WardenError } from '../errors.ts';
 import { EndpointsError } from './error-causes.ts';
 import { hex } from './ids.ts';
@@ -12,7 +12,7 @@ export interface Identity {
 
 export interface Claim extends Identity {
   readonly role: Role;
-  /** 0n when the member knows none. */
+  /** 0n if the member has no leader. */
   readonly leader: bigint;
 }
 
@@ -27,11 +27,12 @@ export function majorityOf(answers: readonly Identity[]): bigint | undefined {
   return [...byCluster].find(([, same]) => same.length * 2 > members.length)?.[0];
 }
 
-export const OTHER_CLUSTER_HINT = 'name only the endpoints of one cluster, with --endpoints or with `endpoints` in the configuration';
+export const OTHER_CLUSTER_HINT = 'specify the endpoints of only one cluster, with --endpoints or with `endpoints` in the configuration';
 
 /**
- * The cluster of most members that answer. Without a majority, the only cluster that has a quorum.
- * @param agrees whether a member answers a linearizable read
+ * Selects the cluster that a majority of the responding members belong to. Without a majority, selects the only cluster
+ * that has quorum.
+ * @param agrees whether a member serves a linearizable read
  * @throws WardenError `cluster-ids-disagree`
  */
 export async function clusterThatCounts<T extends Identity>(
@@ -45,7 +46,7 @@ export async function clusterThatCounts<T extends Identity>(
   const working = await Promise.all(members.map(async (one) => ((await agrees(one)) ? [one.clusterId] : [])));
   const [only, another] = new Set(working.flat());
   if (only !== undefined && another === undefined) return only;
-  const who = members.map((one) => `${one.endpoint} of ${hex(one.clusterId)}`);
+  const who = members.map((one) => `${one.endpoint} belongs to ${hex(one.clusterId)}`);
   throw new WardenError(
     'cluster-ids-disagree',
     `the endpoints of ${name} belong to different clusters and none has a majority: ${who.join(', ')}`,
@@ -53,22 +54,22 @@ export async function clusterThatCounts<T extends Identity>(
   );
 }
 
-/** The most telling first: `connection refused` says nothing beside `permission denied`. */
+/** Error codes, most informative first: `connection refused` adds nothing to `permission denied`. */
 const TELLING = ['permission-denied', 'login-failed', 'login-needs-quorum', 'config-invalid', 'tls-failed', 'timeout', 'unreachable'];
 
-/** One error for all endpoints, with the code of the most telling failure. */
+/** Combines the failures of all endpoints into one error, with the code of the most informative failure. */
 export function explainSilence(name: string, failures: readonly Error[]): WardenError {
   const errors = failures.filter((error) => error instanceof WardenError);
   const rank = ({ code }: WardenError): number => (TELLING.includes(code) ? TELLING.indexOf(code) : TELLING.length);
   const telling = errors.toSorted((a, b) => rank(a) - rank(b))[0];
-  if (telling === undefined) return new WardenError('unreachable', `no endpoint of ${name} answers`);
-  // A refused login has the same message at every endpoint.
+  if (telling === undefined) return new WardenError('unreachable', `no endpoint of ${name} responds`);
+  // An authentication failure has the same message at every endpoint.
   const messages = [...new Set(errors.map((error) => error.message))];
   const hint =
     telling.code === 'unreachable'
-      ? 'check that etcd runs, and that --endpoints or `endpoints` in the configuration name client addresses (port 2379), not peer addresses; after a restart, etcd answers clients only once a majority of the members runs'
+      ? 'check that etcd is running, and that --endpoints or `endpoints` in the configuration lists client addresses (port 2379), not peer addresses; after a restart, etcd serves clients only once a majority of the members are running'
       : undefined;
-  return new EndpointsError(telling.code, `cannot ask any member of ${name}: ${messages.join('; ')}`, errors, {
+  return new EndpointsError(telling.code, `cannot query any member of ${name}: ${messages.join('; ')}`, errors, {
     hint: telling.hint ?? hint,
     cause: telling,
   });

@@ -1,6 +1,6 @@
 /**
- * Asks one member for the hash of its data (HashKV). The member applies no writes until it has read all
- * of them, and goes on even if the caller gives up.
+ * Requests the hash of one member's data (HashKV). The member applies no writes until it has read all its data, and it
+ * continues even if the caller aborts.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatDurationShort } from '../config/units.ts';
@@ -11,20 +11,20 @@ import { withMember } from './member.ts';
 import type { ClusterAccess, MemberHash, MemberStatus } from './types.ts';
 
 /**
- * For a member with its data in memory. It first lists all keys, then reads the bytes. Measured in
+ * The cost for a member whose data is in memory. It first lists all keys, then reads the bytes. The measurements are in
  * docs/decisions/backups-and-proof.md.
  */
 const MS_PER_THOUSAND_KEYS = 1.1;
 const MS_PER_MEGABYTE = 0.5;
-/** Data on an ordinary disk takes thirty times as long. Twice that, because giving up does not end the pause. */
+/** Reading from an ordinary disk takes 30 times as long. The factor is doubled, because a timeout does not end the write stall. */
 const COLD_FACTOR = 60;
 const SHORTEST_LIMIT_MS = 10_000;
 const REPORT_EVERY_MS = 10_000;
-/** A follower normally applies within moments what the leader has committed. */
+/** A follower normally applies committed entries almost immediately. */
 const LAG_PATIENCE_MS = 10_000;
 const LAG_POLL_MS = 100;
 
-/** How long a member applies no writes while it computes its hash, ms. */
+/** Predicts the write stall of a member that computes its hash, in milliseconds. */
 export function ordinaryMs(bytes: number, keyCount: number): number {
   return (bytes / 1e6) * MS_PER_MEGABYTE + (keyCount / 1e3) * MS_PER_THOUSAND_KEYS;
 }
@@ -34,22 +34,22 @@ export function hashLimitMs(predictedMs: number): number {
 }
 
 export interface HashQuestion {
-  /** Of the member, for people. */
+  /** The member's name, for messages. */
   readonly label: string;
-  /** 0n: the newest one. Its hash is always computed; for others, a member may remember one. */
+  /** 0n means the latest revision, whose hash is always computed. For other revisions a member may return a cached hash. */
   readonly revision: bigint;
-  /** Default: by the size of the data. */
+  /** The default is derived from the database size. */
   readonly predictedMs?: number | undefined;
-  /** Default: long enough for data on a slow disk. */
+  /** The default is long enough for data on a slow disk. */
   readonly timeoutMs?: number | undefined;
-  /** Of the progress. */
+  /** The step under which progress is reported. */
   readonly step?: 'hash' | 'prove';
 }
 
 /**
- * Waits for a member that has not applied the revision yet.
- * @throws WardenError `unreachable` if another member answers there, `revision-compacted`,
- *   `revision-future` after 10 s, `permission-denied`, and any other error of a call
+ * Waits if the member has not applied the revision yet.
+ * @throws WardenError `unreachable` if a different member responds at the endpoint, `revision-compacted`,
+ *   `revision-future` after 10 s, `permission-denied`, or any other call error
  */
 export async function askHash(
   access: ClusterAccess,
@@ -60,19 +60,19 @@ export async function askHash(
   const predictedMs = limits.predictedMs ?? ordinaryMs(dbSizeInUse, 0);
   const timeoutMs = limits.timeoutMs ?? hashLimitMs(predictedMs);
   const report = (message: string): void => progress({ step, message, subject: label });
-  report(`${label} hashes its records and applies no writes for about ${formatDurationShort(Math.max(1, Math.round(predictedMs)))}`);
-  // The daemon takes a silent job for a stalled one.
-  const reports = setInterval(() => report(`${label} still hashes its records`), REPORT_EVERY_MS);
+  report(`${label} is hashing its data, which blocks writes on it for about ${formatDurationShort(Math.max(1, Math.round(predictedMs)))}`);
+  // The daemon treats a job that reports no progress as stalled.
+  const reports = setInterval(() => report(`${label} is still hashing its data`), REPORT_EVERY_MS);
   try {
     const hash = await withMember(access, endpoint, (client) => whenApplied(() => client.hashKv(revision, { timeoutMs, signal }), signal));
     if (hash.clusterId === clusterId && hash.memberId === memberId) return hash;
-    throw new WardenError('unreachable', `${endpoint} now leads to another member, ${hex(hash.memberId)}`);
+    throw new WardenError('unreachable', `${endpoint} now leads to a different member, ${hex(hash.memberId)}`);
   } finally {
     clearInterval(reports);
   }
 }
 
-/** A refusal for a future revision costs the member nothing. */
+/** Polling is cheap: rejecting a future revision costs the member nothing. */
 async function whenApplied(ask: () => Promise<MemberHash>, signal: AbortSignal): Promise<MemberHash> {
   const giveUpMs = performance.now() + LAG_PATIENCE_MS;
   for (;;) {

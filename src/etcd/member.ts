@@ -1,6 +1,6 @@
 /**
- * The calls to one particular member, each with a deadline and a signal. Only a refused token is
- * replaced once, and reads are repeated during an election.
+ * The client for one specific member. Each call has a deadline and a signal. There are only two kinds of retries: a
+ * rejected token is replaced once, and reads are retried during a raft election.
  */
 import { WardenError } from '../errors.ts';
 import { bugAffecting } from '../etcd-bugs.ts';
@@ -21,10 +21,10 @@ import { callSnapshot, SNAPSHOT_METHOD } from './snapshot-call.ts';
 import { snapshotBatches } from './snapshot-stream.ts';
 import type { Alarm, ClusterAccess, ListedMember, MemberHash, MemberList, MemberStatus, SnapshotMessage } from './types.ts';
 
-/** Replies are small; this only protects the memory from a broken server. */
+/** Responses are small. This limit only protects memory from a broken server. */
 const MAX_REPLY = 64 * 1024 * 1024;
 
-/** Milliseconds for a change of the leader: an election timeout (1 s by default) with room to spare. */
+/** A leadership transfer gets one election timeout (1 s by default) plus a margin. */
 const HANDOVER_MS = 3_000;
 
 const DEACTIVATE = 2;
@@ -58,7 +58,7 @@ export class MemberClient {
     return statusOf(this.endpoint, reply, performance.now() - started);
   }
 
-  /** Who answers here, asked without a login: every etcd answers an empty transaction. Learners refuse. */
+  /** Identifies the member without authentication, because etcd serves an empty transaction to any client. Learners reject it. */
   async identity(signal?: AbortSignal): Promise<Identity> {
     const { requestTimeoutMs: timeoutMs } = this.#access;
     const { header } = await this.#attempt(calls.TXN, {}, { signal, token: undefined, timeoutMs });
@@ -66,15 +66,15 @@ export class MemberClient {
   }
 
   /**
-   * From the member's memory, or confirmed by a majority when `linearizable`. 3.4 always answers
-   * from memory. Learners refuse.
+   * Returns the member's local copy of the list, or the list confirmed by a quorum if `linearizable` is set. etcd 3.4
+   * always returns the local copy. Learners reject the call.
    */
   async memberList(options: { readonly linearizable?: boolean; readonly signal?: AbortSignal | undefined } = {}): Promise<MemberList> {
     const reply = await this.#read(calls.MEMBER_LIST, { linearizable: options.linearizable ?? false }, options.signal);
     return { clusterId: reply.header?.clusterId ?? 0n, members: reply.members.map(listed) };
   }
 
-  /** After a lost answer only the member list tells what happened, see `changedNothing`. */
+  /** After a lost response, only the member list shows what happened. See `changedNothing`. */
   async memberAdd(options: {
     readonly peerUrls: readonly string[];
     readonly learner: boolean;
@@ -82,21 +82,21 @@ export class MemberClient {
   }): Promise<{ readonly member: ListedMember; readonly members: readonly ListedMember[] }> {
     const reply = await this.#call(calls.MEMBER_ADD, { peerUrls: [...options.peerUrls], isLearner: options.learner }, options.signal);
     if (reply.member === undefined)
-      throw new WardenError('etcd-failed', `Cluster/MemberAdd at ${this.endpoint}: an answer without a member`);
+      throw new WardenError('etcd-failed', `Cluster/MemberAdd at ${this.endpoint}: the response contains no member`);
     return { member: listed(reply.member), members: reply.members.map(listed) };
   }
 
-  /** The id of a removed member never comes back, and its process ends when it hears of the removal. */
+  /** The ID of a removed member is never reused, and its process exits when it learns of the removal. */
   async memberRemove(memberId: bigint, signal?: AbortSignal): Promise<readonly ListedMember[]> {
     return (await this.#call(calls.MEMBER_REMOVE, { id: memberId }, signal)).members.map(listed);
   }
 
-  /** Ask the leader, which alone knows how far the learner is. */
+  /** Call this on the leader, because only the leader knows the learner's progress. */
   async memberPromote(memberId: bigint, signal?: AbortSignal): Promise<readonly ListedMember[]> {
     return (await this.#call(calls.MEMBER_PROMOTE, { id: memberId }, signal)).members.map(listed);
   }
 
-  /** Goes through raft, so it needs quorum; {@link status} lists the alarms without. */
+  /** Goes through raft, so it needs quorum. {@link status} lists the alarms without quorum. */
   async alarms(signal?: AbortSignal): Promise<Alarm[]> {
     const reply = await this.#read(calls.ALARM, { action: 0, memberId: 0n, alarm: 0 }, signal);
     return reply.alarms.flatMap((one): Alarm[] => {
@@ -105,10 +105,7 @@ export class MemberClient {
     });
   }
 
-  /**
-   * @returns milliseconds. Success proves that this member takes part in the quorum, even if the
-   *   user may not read the key.
-   */
+  /** @returns the latency in milliseconds. Success proves that this member is part of the quorum, even if the user may not read the key. */
   async linearizableRead(signal?: AbortSignal): Promise<number> {
     const started = performance.now();
     try {
@@ -124,22 +121,22 @@ export class MemberClient {
     return this.#read(RANGE_PAGE, request, signal);
   }
 
-  /** Through raft's leader, which alone knows how long a lease still lives. */
+  /** The call is forwarded to the leader, because only the leader knows a lease's remaining TTL. */
   leaseTtl(id: bigint, signal?: AbortSignal): Promise<LeaseTtl> {
     return this.#read(LEASE_TTL, id, signal);
   }
 
   /**
-   * It grows with each change of a user or role, and is 1 before the first one. The call is an entry of raft.
-   * @throws WardenError `permission-denied` without the role root, `unsupported` before etcd 3.5
+   * The auth revision starts at 1 and increases with each change to a user or role. The call appends a raft entry.
+   * @throws WardenError `permission-denied` without the root role, `unsupported` before etcd 3.5
    */
   authRevision(signal?: AbortSignal): Promise<bigint> {
     return this.#read(AUTH_REVISION, undefined, signal);
   }
 
   /**
-   * Scans the whole bucket of the member, which applies no writes meanwhile. The member (3.4 to
-   * 3.7) continues even if the caller gives up.
+   * Scans the member's entire key bucket, which blocks writes on the member. The member (3.4 to 3.7) continues even if
+   * the caller aborts.
    * @param options.timeoutMs gigabytes that are not in memory take minutes
    * @throws WardenError `revision-compacted`, `revision-future` (the member lags), `learner`
    */
@@ -158,22 +155,21 @@ export class MemberClient {
   }
 
   /**
-   * Rewrites the member's database without its free pages. The member applies and answers nothing
-   * meanwhile, and ignores deadlines and the end of the call. So the call has no deadline, and the
-   * caller watches the member by other calls. The request is never repeated: after a lost answer the
-   * member may still be frozen. A refused token would end it too, so the token is renewed first.
-   * @param options.signal ends the waiting, not the defragmentation
-   * @param options.onSent called when the request is on its way
-   * @param options.memberId the expected member; a load balancer may lead to another one
-   * @throws WardenError `learner`, `permission-denied`, `interrupted`, `unreachable` when the connection
-   *   broke (the member may continue), `refused` when another member answers (nothing was sent)
+   * Rewrites the member's database without its free pages. In the meantime the member neither applies entries nor
+   * responds, and it ignores deadlines and cancellation. So the call has no deadline, and the caller monitors the
+   * member with other calls. The request is never retried, because after a lost response the member may still be
+   * blocked. A rejected token would therefore fail the call too, so the token is renewed first.
+   * @param options.signal stops the waiting, not the defragmentation
+   * @param options.onSent called once the request has been sent
+   * @param options.memberId the expected member; a load balancer may lead to a different one
+   * @throws WardenError `learner`, `permission-denied`, `interrupted`, `unreachable` if the connection was lost (the
+   *   member may continue), `refused` if a different member responds (nothing was sent)
    */
   async defragment(
     options: { readonly signal?: AbortSignal | undefined; readonly memberId?: bigint; readonly onSent?: () => void } = {},
   ): Promise<void> {
     const { signal, memberId, onSent } = options;
-    // A member that lags refuses a new token until it has applied the login, and a linearizable
-    // read waits for that.
+    // A lagging member rejects a new token until it has applied the authentication entry. A linearizable read waits for that.
     if (await this.#credentials.renew(this.#address, signal)) await this.linearizableRead(signal);
     const token = await this.#credentials.tokenAt(this.#address, { signal, optional: false });
     const channel = new Channel(this.#address, this.#credentials.tls, {});
@@ -182,7 +178,7 @@ export class MemberClient {
       if (memberId !== undefined) {
         const { header } = await channel.unary(calls.STATUS, {}, { token, signal, timeoutMs: requestTimeoutMs, dialTimeoutMs });
         if (header?.memberId !== memberId)
-          throw new WardenError('refused', `${this.endpoint} leads to another member than ${hex(memberId)}; nothing was sent`);
+          throw new WardenError('refused', `${this.endpoint} leads to a member other than ${hex(memberId)}; nothing was sent`);
       }
       const answer = channel.unary(calls.DEFRAGMENT, {}, { token, signal, timeoutMs: undefined, dialTimeoutMs });
       onSent?.();
@@ -195,10 +191,10 @@ export class MemberClient {
   }
 
   /**
-   * Hands the leadership over. etcd answers when this member follows the new leader, otherwise only
-   * at the caller's deadline, although raft gives up after an election timeout (MoveLeader in
-   * server/etcdserver/server.go). So the deadline is short, and then the member is asked who leads.
-   * @throws WardenError `refused` when this member does not lead, `timeout` when it still leads
+   * Transfers leadership. etcd responds once this member follows the new leader. Otherwise it responds only at the
+   * caller's deadline, although raft gives up after an election timeout (MoveLeader in server/etcdserver/server.go). So
+   * the deadline is short, and after it the member's status shows who leads.
+   * @throws WardenError `refused` if this member is not the leader, `timeout` if it is still the leader
    */
   async moveLeader(memberId: bigint, signal?: AbortSignal): Promise<void> {
     const timeoutMs = Math.min(HANDOVER_MS, this.#access.requestTimeoutMs);
@@ -207,13 +203,15 @@ export class MemberClient {
     } catch (error) {
       if (!(error instanceof WardenError)) throw error;
       if (/etcdserver: not leader/.test(upstreamMessage(error)))
-        throw new WardenError('refused', `${this.endpoint} does not lead, so it cannot hand over to ${hex(memberId)}`, { cause: error });
+        throw new WardenError('refused', `${this.endpoint} is not the leader, so it cannot transfer leadership to ${hex(memberId)}`, {
+          cause: error,
+        });
       if (error.code !== 'timeout' && !/leader transfer/.test(upstreamMessage(error))) throw error;
       const { leader } = await this.status(signal);
       if (leader === memberId) return;
-      const who = leader === 0n ? 'knows no leader' : `names ${hex(leader)} as the leader`;
-      throw new WardenError('timeout', `${this.endpoint} ${who} and did not hand over to ${hex(memberId)}: ${error.message}`, {
-        hint: 'check whether that member is overloaded or cut off',
+      const who = leader === 0n ? 'has no leader' : `reports ${hex(leader)} as the leader`;
+      throw new WardenError('timeout', `${this.endpoint} ${who} and did not transfer leadership to ${hex(memberId)}: ${error.message}`, {
+        hint: 'check whether the target member is overloaded or partitioned',
         cause: error,
       });
     }
@@ -221,18 +219,18 @@ export class MemberClient {
 
   /**
    * Never disarms CORRUPT.
-   * @param memberId not 0n, which names no member
+   * @param memberId must not be 0n, which identifies no member
    * @throws WardenError `refused` for 0n
    */
   async disarmNoSpace(memberId: bigint, signal?: AbortSignal): Promise<void> {
-    if (memberId === 0n) throw new WardenError('refused', 'member id 0 names no member, so its alarm is never disarmed');
+    if (memberId === 0n) throw new WardenError('refused', 'member ID 0 identifies no member, so its alarm is never disarmed');
     await this.#call(calls.ALARM, { action: DEACTIVATE, memberId, alarm: NOSPACE }, signal);
   }
 
   /**
-   * Compacts the history before a revision, and waits until this member has deleted it; the others
-   * continue by themselves. For a revision that is compacted already, it waits for a compaction
-   * that still runs: etcd queues a barrier behind it (updateCompactRev in mvcc/kvstore.go).
+   * Compacts the history before a revision, and waits until this member has deleted it. The other members continue in
+   * the background. If the revision is already compacted, the call waits for any running compaction, because etcd
+   * queues a barrier behind it (updateCompactRev in mvcc/kvstore.go).
    * @param options.timeoutMs millions of revisions take minutes
    * @throws WardenError `revision-future`, `timeout` (the member continues)
    */
@@ -250,14 +248,14 @@ export class MemberClient {
   }
 
   /**
-   * Streams the whole database of this member in batches, without quorum. Compare the trailer: the
-   * stream may end too early. Stop iterating to end the read transaction on the member.
+   * Streams the complete database of this member in batches. It needs no quorum. Verify the trailer, because the stream
+   * may end early. Stop iterating to end the read transaction on the member.
    */
   async *snapshot(options: SnapshotOptions = {}): AsyncGenerator<readonly SnapshotMessage[], void, undefined> {
     if (options.signal?.aborted) throw this.#explain(options.signal.reason, SNAPSHOT_METHOD, options.signal, undefined);
     const login = { signal: options.signal, optional: false };
-    // A refusal comes before the first batch. Later the database has changed, and a second stream
-    // would not fit the first.
+    // A token is rejected before the first batch. A later retry is impossible: the database has changed, so a second
+    // stream would not match the first.
     const { batches, first } = await this.#credentials.authenticated(this.#address, login, async (token) => {
       const batches = this.#snapshotWith(token, options);
       return { batches, first: await batches.next() };
@@ -286,7 +284,7 @@ export class MemberClient {
     });
   }
 
-  /** Repeats a call that changes nothing during an election, within the one deadline. */
+  /** Retries a read-only call during a raft election, within a single deadline. */
   #read<Request, Reply>(codec: Codec<Request, Reply>, request: Request, signal: AbortSignal | undefined): Promise<Reply> {
     const { requestTimeoutMs: timeoutMs } = this.#access;
     return throughElections({ timeoutMs, signal }, (leftMs) => this.#call(codec, request, signal, leftMs));
@@ -298,7 +296,7 @@ export class MemberClient {
     signal: AbortSignal | undefined,
     timeoutMs: number = this.#access.requestTimeoutMs,
   ): Promise<Reply> {
-    // Older releases answer Status without a login, which may be impossible without quorum.
+    // Older releases serve Status without authentication, which may be impossible without quorum.
     const options = { signal, optional: codec.path === calls.STATUS.path };
     return await this.#credentials.authenticated(this.#address, options, (token) =>
       this.#attempt(codec, request, { signal, token, timeoutMs }),
@@ -365,7 +363,7 @@ function statusOf(endpoint: string, reply: StatusResponse, latencyMs: number): M
   };
 }
 
-/** Since 3.6. Negative if --quota-backend-bytes is. */
+/** etcd reports the quota since 3.6. It is negative if --quota-backend-bytes is negative. */
 function quotaOf(reply: StatusResponse): number | undefined {
   if (reply.dbSizeQuota === 0n || bugAffecting('quota', reply.version) !== undefined) return undefined;
   return Number(reply.dbSizeQuota);
@@ -375,6 +373,6 @@ function quotaOf(reply: StatusResponse): number | undefined {
 function alarmIn(text: string): Alarm[] {
   const type = /alarm:(NOSPACE|CORRUPT)/.exec(text)?.[1];
   if (type !== 'NOSPACE' && type !== 'CORRUPT') return [];
-  // etcd omits the id if it is 0, as CORRUPT may have since 3.5.7 and 3.4.23.
+  // etcd omits the ID if it is 0, which is possible for CORRUPT since 3.5.7 and 3.4.23.
   return [{ type, memberId: BigInt(/memberID:(\d+)/.exec(text)?.[1] ?? 0) }];
 }

@@ -1,11 +1,10 @@
 /**
- * Refusals of membership changes. etcd gives them before a proposal, or after one that changed
- * nothing, so the member list is certainly as before. After any other error (a deadline, a broken
- * connection, `request timed out`) the change may have happened.
- *
+ * The errors with which etcd rejects membership changes. It returns them before a proposal, or after one that changed
+ * nothing, so the member list is certainly unchanged. After any other error (a timeout, a lost connection, `request
+ * timed out`) the change may have happened.
  * Sources: mayAddMember, mayRemoveMember and mayPromoteMember in server/etcdserver/server.go,
- * ValidateConfigurationChange in api/membership/cluster.go, and the texts of
- * api/v3rpc/rpctypes/error.go; the same from 3.4 to 3.7.
+ * ValidateConfigurationChange in api/membership/cluster.go, and the texts in api/v3rpc/rpctypes/error.go. They are the
+ * same from 3.4 to 3.7.
  */
 import { type ErrorCode, WardenError } from '../errors.ts';
 
@@ -14,43 +13,43 @@ const FAULTS: readonly { readonly text: string; readonly code: ErrorCode; readon
     text: 'unhealthy cluster',
     code: 'peers-not-connected',
     message: 'this member has not been connected to enough other members for the last 5 s',
-    hint: 'start all members and wait a few seconds. Before 3.5.30, and in 3.6 releases without the same fix, etcd refuses additions while any voter is down (etcd #21640): start that voter, remove it, or upgrade',
+    hint: 'start all members and wait a few seconds. Before 3.5.30, and in 3.6 releases without the same fix, etcd rejects new members while any voter is down (etcd #21640): start that voter, remove it, or upgrade',
   },
   {
     text: 're-configuration failed due to not enough started members',
     code: 'too-few-started',
-    message: 'too few voters would have been started for a quorum',
-    hint: 'start or remove the members that were added before; `etcd-warden member list` shows them',
+    message: 'too few voters would be started to form a quorum',
+    hint: 'start or remove the members that were added earlier; `etcd-warden member list` shows them',
   },
   {
     text: 'can only promote a learner member which is in sync with leader',
     code: 'learner-behind',
-    message: 'the learner has not yet received 90 % of the raft log of the leader',
-    hint: 'wait until the learner has caught up. If it makes no progress, it does not run or cannot reach the leader',
+    message: "the learner has not yet received 90 % of the leader's raft log",
+    hint: 'wait until the learner has caught up. If it makes no progress, it is not running or cannot reach the leader',
   },
   {
     text: 'can only promote a learner member',
     code: 'not-learner',
-    message: 'the member is a voter already',
+    message: 'the member is already a voter',
     hint: 'no promotion is needed',
   },
   {
     text: 'too many learner members in cluster',
     code: 'too-many-learners',
-    message: 'the cluster has as many learners as it allows',
-    hint: 'promote or remove the present learner; since 3.6, --max-learners of etcd allows more than one',
+    message: 'the cluster already has the maximum number of learners',
+    hint: "promote or remove the existing learner; since 3.6, etcd's --max-learners flag allows more than one",
   },
   {
     text: 'Peer URLs already exists',
     code: 'member-exists',
     message: 'another member has that peer URL',
-    hint: 'if that member is gone, remove it by its id first; `etcd-warden member list` shows the id',
+    hint: 'if that member no longer exists, remove it by its ID first; `etcd-warden member list` shows the ID',
   },
   {
     text: 'member ID already exist',
     code: 'member-exists',
-    message: 'a member with that id exists',
-    hint: 'try again after a second: etcd makes the id from the peer URLs and the time',
+    message: 'a member with that ID already exists',
+    hint: 'retry after a second: etcd derives the ID from the peer URLs and the current time',
   },
   {
     text: 'member not found',
@@ -66,7 +65,7 @@ const FAULTS: readonly { readonly text: string; readonly code: ErrorCode; readon
   },
 ];
 
-/** @param what method and endpoint of the call */
+/** @param what the method and endpoint of the call */
 export function membershipRefusal(details: string, what: string, cause: Error): WardenError | undefined {
   const fault = FAULTS.find(({ text }) => details.includes(text));
   return fault === undefined ? undefined : new WardenError(fault.code, `${what}: ${fault.message}`, { hint: fault.hint, cause });
@@ -85,7 +84,7 @@ const BEFORE_ANYTHING: ReadonlySet<ErrorCode> = new Set([
   'refused',
 ]);
 
-/** Whether the failed call certainly changed nothing. Otherwise only the member list can tell. */
+/** Whether the failed call certainly changed nothing. Otherwise only the member list shows what happened. */
 export function changedNothing(error: unknown): boolean {
   return error instanceof WardenError && BEFORE_ANYTHING.has(error.code);
 }

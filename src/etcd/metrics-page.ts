@@ -1,26 +1,26 @@
-/** Reads the /metrics of a member over HTTP, while they arrive. Sends no credentials and follows no redirects. */
+/** Fetches a member's /metrics over HTTP and parses it as a stream. Sends no credentials and follows no redirects. */
 import type { IncomingMessage } from 'node:http';
 import { asError, WardenError } from '../errors.ts';
 import { parseEndpoint } from './endpoint.ts';
 import type { TlsMaterial } from './tls.ts';
 
-/** etcd's own metrics have 100 to 200 KiB. */
+/** etcd's metrics page is 100 to 200 KiB. */
 const MAX_LENGTH = 8 * 1024 * 1024;
 
-/** etcd's own lines are shorter than 300 characters. */
+/** etcd's lines are shorter than 300 characters. */
 const MAX_LINE = 64 * 1024;
 
 export interface PageParser<T> {
-  /** @throws RangeError on a line without end */
+  /** @throws RangeError if a line is too long */
   push(text: string): void;
-  /** @returns undefined if these are not the metrics of an etcd */
+  /** @returns undefined if these are not etcd metrics */
   end(): T | undefined;
 }
 
 export interface PageRules<T> {
-  /** The beginnings of lines with series that are needed. */
+  /** Matches the start of the lines whose series are needed. */
   readonly wanted: RegExp;
-  /** @param labels as in the page, such as `{To="8e9e05c52164694d"}`; empty without labels */
+  /** @param labels as on the page, such as `{To="8e9e05c52164694d"}`; empty if there are none */
   readonly series: (name: string, labels: string, value: number) => void;
   readonly end: () => T | undefined;
 }
@@ -32,7 +32,7 @@ export function pageParser<T>({ wanted, series, end }: PageRules<T>): PageParser
   function line(text: string): void {
     if (!wanted.test(text)) return;
     const [name = ''] = text.split(/[ {]/, 1);
-    // Label values can contain blanks and braces.
+    // Label values can contain spaces and braces.
     const labelsEnd = text.lastIndexOf('}') + 1 || name.length;
     const [value] = text.slice(labelsEnd).trim().split(' ', 1);
     if (Number.isFinite(Number(value))) series(name, text.slice(name.length, labelsEnd), Number(value));
@@ -54,13 +54,13 @@ export function pageParser<T>({ wanted, series, end }: PageRules<T>): PageParser
 
 export interface MetricsPage<T> {
   readonly content: T;
-  /** The header `Date`: the clock of the member, in whole seconds. */
+  /** The `Date` header: the member's clock, in whole seconds. */
   readonly date: string | undefined;
-  /** On our clock, ms since 1970. */
+  /** When the request was sent, in epoch milliseconds by the local clock. */
   readonly sentMs: number;
-  /** The network alone, because the kernel of the member answers. */
+  /** The TCP connect time. It measures only the network, because the member's kernel responds. */
   readonly connectMs: number;
-  /** Until the head of the answer came. The member writes it when it has collected its metrics. */
+  /** The time until the response headers arrived. The member sends them once it has collected its metrics. */
   readonly answerMs: number;
 }
 
@@ -68,7 +68,7 @@ export async function readPage<T>(url: URL, tls: TlsMaterial, parser: PageParser
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
   const options = { agent: false, signal, headers: { accept: 'text/plain; version=0.0.4' } } as const;
   const secure = url.protocol === 'https:';
-  // An import of node:http would also load fetch, which takes 70 ms.
+  // Importing node:http would also load fetch, which takes 70 ms.
   const { request: send } = process.getBuiltinModule(secure ? 'node:https' : 'node:http');
   const sentMs = Date.now();
   const began = performance.now();
@@ -80,7 +80,7 @@ export async function readPage<T>(url: URL, tls: TlsMaterial, parser: PageParser
     const response = await promise;
     const answerMs = performance.now() - began;
     if (response.statusCode !== 200)
-      throw new WardenError('etcd-failed', `${url.href} answers ${response.statusCode} ${response.statusMessage ?? ''}`.trimEnd());
+      throw new WardenError('etcd-failed', `${url.href} responded with ${response.statusCode} ${response.statusMessage ?? ''}`.trimEnd());
     return { content: await parse(url, response, parser), date: response.headers.date, sentMs, connectMs, answerMs };
   } finally {
     request.destroy();
@@ -89,17 +89,17 @@ export async function readPage<T>(url: URL, tls: TlsMaterial, parser: PageParser
 
 async function parse<T>(url: URL, response: IncomingMessage, parser: PageParser<T>): Promise<T> {
   let length = 0;
-  // Only label values can contain other characters than ASCII, and the parser needs none of those.
+  // Only label values can contain non-ASCII characters, and the parser does not need those.
   for await (const chunk of response.setEncoding('latin1') as AsyncIterable<string>) {
     length += chunk.length;
-    if (length > MAX_LENGTH) throw new WardenError('etcd-failed', `${url.href} answers more than ${MAX_LENGTH} bytes`);
+    if (length > MAX_LENGTH) throw new WardenError('etcd-failed', `${url.href} responded with more than ${MAX_LENGTH} bytes`);
     try {
       parser.push(chunk);
     } catch (error) {
-      throw new WardenError('etcd-failed', `${url.href} answers with ${asError(error).message}`, { cause: error });
+      throw new WardenError('etcd-failed', `${url.href} responded with ${asError(error).message}`, { cause: error });
     }
   }
   const reading = parser.end();
-  if (reading === undefined) throw new WardenError('etcd-failed', `${url.href} does not answer with the metrics of an etcd`);
+  if (reading === undefined) throw new WardenError('etcd-failed', `${url.href} did not respond with etcd metrics`);
   return reading;
 }

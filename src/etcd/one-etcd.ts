@@ -1,13 +1,12 @@
 /**
- * Finds out whether endpoints with the same cluster id belong to one etcd. Ids do not tell: every
- * etcd that was started without a name, a peer URL and a token has the same ids, and a member that
- * became a cluster of its own keeps both.
- *
- * Raft's log tells. Listing the alarms goes through raft and changes nothing, but raises the index.
- * After a linearizable read, every member of this etcd knows the new index, and no other etcd does. This
- * costs log entries and round trips, so only endpoints that contradict each other are compared: both
- * answer as the same member, or they name different leaders. An election looks like that for a moment,
- * and passes. Data is not compared: members of one etcd with different data are corrupt, not separate.
+ * Checks whether endpoints with the same cluster ID belong to the same cluster. The IDs cannot show that: all etcd
+ * instances started without a name, a peer URL and a token have the same IDs, and a member that became its own cluster
+ * keeps both IDs.
+ * The raft log does show it. Listing the alarms goes through raft and changes nothing, but increments the index. After
+ * a linearizable read, every member of this cluster knows the new index, and no member of another cluster does. This
+ * costs log entries and round trips, so only endpoints that contradict each other are compared: both respond as the
+ * same member, or they report different leaders. An election briefly looks the same, and passes the check. Data is not
+ * compared: members of one cluster with different data are corrupt, not separate.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../errors.ts';
@@ -17,17 +16,17 @@ import { MemberClient } from './member.ts';
 import { within } from './time-limit.ts';
 import type { ClusterAccess } from './types.ts';
 
-/** A member that restarts loses a few entries for a moment, so a difference must be found twice. */
+/** A restarting member briefly lacks a few entries, so a difference must be observed twice. */
 const TIMES = 2;
 const PAUSE_MS = 100;
 
 export const SEPARATE_HINT =
-  'name only members of one etcd with --endpoints or `endpoints` in the configuration. Machines that were restored or started alone ' +
-  'are no cluster: stop them, and restore all of them with one `etcd-warden restore` plan';
+  'specify members of only one cluster with --endpoints or `endpoints` in the configuration. Hosts that were restored or started ' +
+  'individually do not form a cluster: stop them, and restore all of them with one `etcd-warden restore` plan';
 
 /**
- * @param claims with the same cluster id
- * @returns failed comparisons
+ * @param claims identities with the same cluster ID
+ * @returns notes about comparisons that failed
  * @throws WardenError `separate-clusters`, `interrupted`
  */
 export async function refuseSeparateEtcds(
@@ -38,21 +37,21 @@ export async function refuseSeparateEtcds(
   const notes: string[] = [];
   let groups = await grouped(access, claims, contradict, signal, notes);
   if (groups.length < 2) return notes;
-  // With several etcds, an endpoint that contradicts no other may belong to any of them.
+  // With several clusters, an endpoint that contradicts no other may belong to any of them.
   groups = await grouped(access, claims, () => true, signal, notes);
   if (groups.length < 2) return notes;
   const who = groups.map((group) => group.map(({ endpoint }) => endpoint).join(' and ')).join('; ');
   const id = hex(claims[0]?.clusterId ?? 0n);
   throw new WardenError(
     'separate-clusters',
-    `the endpoints of ${access.name} all report cluster ${id}, but belong to ${groups.length} separate etcds: ${who}`,
+    `the endpoints of ${access.name} all report cluster ${id}, but belong to ${groups.length} separate clusters: ${who}`,
     { hint: SEPARATE_HINT },
   );
 }
 
 /**
- * Whether an address from the member list certainly leads to another etcd than the known endpoints.
- * @returns a sentence when the comparison failed
+ * Whether an address from the member list certainly leads to a different cluster than the known endpoints.
+ * @returns a note if the comparison failed
  * @throws WardenError `interrupted`
  */
 export async function leadsElsewhere(
@@ -65,7 +64,7 @@ export async function leadsElsewhere(
   return other === undefined ? false : await compare(access, other, found, signal);
 }
 
-/** A learner keeps naming a dead leader, and a member without a leader can agree on nothing. */
+/** A learner keeps reporting a dead leader, and a member without a leader cannot commit anything. */
 function contradict(a: Claim, b: Claim): boolean {
   if (a.role === 'learner' || b.role === 'learner' || a.leader === 0n || b.leader === 0n) return false;
   return a.memberId === b.memberId || a.leader !== b.leader;
@@ -95,13 +94,13 @@ async function grouped(
   return groups;
 }
 
-/** True = certainly separate; a sentence = the comparison failed. */
+/** Returns true if the endpoints are certainly separate, or a note if the comparison failed. */
 async function compare(access: ClusterAccess, a: Claim, b: Claim, signal: AbortSignal | undefined): Promise<boolean | string> {
   const [atA, atB] = [new MemberClient(access, a.endpoint), new MemberClient(access, b.endpoint)];
   try {
     return await within(access.requestTimeoutMs, signal, async (inTime) => {
       for (let time = 1; ; time++) {
-        // Compare both ways: by chance, one more entry can make the indexes equal.
+        // Compare in both directions, because one more entry can make the indexes equal by chance.
         if ((await knows(atA, atB, inTime)) && (await knows(atB, atA, inTime))) return false;
         if (time === TIMES) return true;
         await sleep(PAUSE_MS, undefined, { signal: inTime });
@@ -109,14 +108,14 @@ async function compare(access: ClusterAccess, a: Claim, b: Claim, signal: AbortS
     });
   } catch (error) {
     if (signal?.aborted === true) throw error;
-    return `cannot tell whether ${a.endpoint} and ${b.endpoint} belong to the same etcd: ${asError(error).message}`;
+    return `cannot determine whether ${a.endpoint} and ${b.endpoint} belong to the same cluster: ${asError(error).message}`;
   } finally {
     atA.close();
     atB.close();
   }
 }
 
-/** Whether the reader knows an entry that the writer commits, and has no entry that the writer lacks. */
+/** Whether the reader sees an entry that the writer commits, and has no entry that the writer lacks. */
 async function knows(writer: MemberClient, reader: MemberClient, signal: AbortSignal): Promise<boolean> {
   const before = await writer.status(signal);
   await writer.alarms(signal);

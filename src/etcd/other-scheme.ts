@@ -1,11 +1,11 @@
-/** Tells a wrong scheme from a member that is down: neither answers, but only the second is an emergency. */
+/** Distinguishes a wrong URL scheme from a member that is down. Neither responds, but only the latter is an emergency. */
 import type { RequestOptions } from 'node:http';
 import { parseEndpoint } from './endpoint.ts';
 import type { Limits } from './peers.ts';
 
 /**
- * Asks for the version with the other scheme. Sends no certificate and no password.
- * @returns the right address, or undefined if the port does not speak the other scheme either
+ * Requests /version with the other scheme. Sends no certificate and no password.
+ * @returns the correct address, or undefined if the port does not serve the other scheme either
  */
 export async function withOtherScheme(url: string, { signal, patienceMs }: Limits): Promise<string | undefined> {
   const secure = !parseEndpoint(url, false).secure;
@@ -19,7 +19,7 @@ export async function withOtherScheme(url: string, { signal, patienceMs }: Limit
   const { request: send } = process.getBuiltinModule(secure ? 'node:https' : 'node:http');
   const request = send(`${other}/version`, options, ({ statusCode }) => resolve(secure || statusCode === 200));
   request.on('socket', (socket) => socket.once('secureConnect', () => resolve(true)));
-  // With TLS 1.2, a server that wants a certificate refuses us during the handshake.
+  // With TLS 1.2, a server that requires a client certificate rejects the handshake.
   request.on('error', (error) => resolve(secure && /\balert\b/.test(error.message)));
   request.end();
   try {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { ownKeys } from './own-keys.ts';
 
-test('the lock, the leaders, the slots, the record of maintenance and the keys that are put for their own sake are our own, and nothing else below the prefix', () => {
+test('the lock, leader, slot, maintenance and probe keys are our own, and no other key under the prefix is', () => {
   for (const prefix of ['/etcd-warden/', '/etcd-warden']) {
     const own = ownKeys(prefix);
     for (const key of ['/lock', '/advance', '/probe', '/leader/main', '/slots/main', '/maintenance/main', '/replace/main'])

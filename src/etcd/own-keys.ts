@@ -1,11 +1,11 @@
 /**
- * Distinguishes the keys of etcd-warden in etcd from those of users. `put` never copies them from a
- * backup: a copied lock has no lease, and would block every backup until it is deleted by hand. Not
- * all keys below the prefix are ours, because other programs may use it too.
+ * Distinguishes etcd-warden's own keys from user keys. `put` never copies them from a backup: a copied lock has no
+ * lease, and would block every backup until it is deleted manually. Not all keys under the prefix are ours, because
+ * other clients may use it too.
  */
 export function ownKeys(keyPrefix: string): (key: Buffer) => boolean {
   const prefix = keyPrefix.replace(/\/+$/, '');
-  // Earlier versions wrote `advance`.
+  // `advance` is no longer written, but may still exist.
   const whole = ['lock', 'identity', 'advance', 'probe'].map((name) => Buffer.from(`${prefix}/${name}`));
   const below = ['leader', 'slots', 'maintenance', 'replace'].map((name) => Buffer.from(`${prefix}/${name}/`));
   return (key) => whole.some((own) => key.equals(own)) || below.some((own) => key.subarray(0, own.length).equals(own));

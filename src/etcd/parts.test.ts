@@ -7,7 +7,7 @@ const page = (...values: string[]) => ({
   records: values.map((value, index) => encode([1, Buffer.from(`/${index}`)], [5, Buffer.from(value)])),
 });
 
-test('most members decide about each key, and the first one that differs is named', () => {
+test('the majority decides on each key, and the first differing key is reported', () => {
   expect(outvotedIn([page('a', 'b'), page('a', 'b'), page('a', 'x')], 3)).toEqual(new Map([[2, '"/1"']]));
   expect(outvotedIn([page('a', 'b'), page('a'), page('a', 'b')], 3)).toEqual(new Map([[1, '"/1"']]));
   expect(outvotedIn([page('a'), page('a', 'b'), page('a')], 3)).toEqual(new Map([[1, '"/1"']]));
@@ -20,7 +20,7 @@ test('most members decide about each key, and the first one that differs is name
   );
 });
 
-test('without a majority of all voters, a key tells nothing', () => {
+test('the vote is inconclusive without a majority of all voters', () => {
   expect(outvotedIn([page('a'), page('b'), page('c')], 3)).toBeUndefined();
   expect(outvotedIn([page('a'), page('a'), page('b')], 5)).toBeUndefined();
 });

@@ -1,7 +1,7 @@
 /**
- * Compares the data of members part by part, if their hashes have no majority. Two members can be damaged in different
- * places: then all hashes differ, but for each key most members have the same data. Each page is a local read at one
- * revision, which holds no member up.
+ * Compares member data key by key when no hash has a majority. Two members can be damaged at different keys: all hashes
+ * then differ, but a majority still agrees on each key. Each page is a serializable read at one revision, which blocks
+ * no writes.
  */
 import type { JobContext } from '../context.ts';
 import { parseKeyValue } from '../mvcc/key-value.ts';
@@ -12,15 +12,15 @@ import type { ClusterAccess, Member } from './types.ts';
 import { labelOf } from './view.ts';
 
 export interface DifferentParts {
-  /** Ids of members with other data than most voters in some part. */
+  /** The IDs of members that differ from the majority of voters in some key. */
   readonly wrong: readonly bigint[];
-  /** Such as `m1 has another value of /a/7 than most members`. */
+  /** One sentence for each of these members, with the first key that differs. */
   readonly evidence: readonly string[];
 }
 
-/** Large clusters are compared only in part. */
+/** Large clusters are compared only partially. */
 const LONGEST_MS = 20_000;
-/** For etcd this is the least key, and as an end "no end". */
+/** etcd treats this as the lowest key, and as "no upper bound" in a range end. */
 const NUL = Buffer.alloc(1);
 const PAGE_BYTES = 4 * 2 ** 20;
 const FIRST_KEYS = 16;
@@ -28,10 +28,10 @@ const MOST_KEYS = 1_000;
 const SHOWN_KEY = 80;
 
 /**
- * @param members voters that answer
- * @param voters all of the cluster
- * @returns undefined if some part has no majority, or if nothing differs in the newest data
- * @throws WardenError the error of a member, for example if the revision was compacted
+ * @param members the voters that respond
+ * @param voters the number of voters in the cluster
+ * @returns undefined if some key has no majority, or if the latest data does not differ
+ * @throws WardenError a member's error, for example if the revision was compacted
  */
 export async function compareParts(
   members: readonly Pick<Member, 'id' | 'name' | 'endpoint'>[],
@@ -49,7 +49,7 @@ export async function compareParts(
       const page = await first.page({ key: from, rangeEnd: NUL, limit: BigInt(limit), revision, serializable: true }, signal);
       const last = page.records.at(-1);
       const next = page.more && last !== undefined ? Buffer.concat([parseKeyValue(last).key, NUL]) : undefined;
-      // A member with more keys here shows at least one of them.
+      // With one extra key, a member that has more keys in this range returns at least one of them.
       const rest = { key: from, rangeEnd: next ?? NUL, limit: BigInt(limit + 1), revision, serializable: true };
       const pages = [page, ...(await Promise.all(others.map((client) => client.page(rest, signal))))];
       const outvoted = outvotedIn(pages, voters);
@@ -60,7 +60,7 @@ export async function compareParts(
       from = next;
     }
   } catch (error) {
-    // What was found until the time was over still counts.
+    // Differences that were found before the timeout still count.
     if (context.signal.aborted || !signal.aborted) throw error;
   } finally {
     for (const client of clients) client.close();
@@ -68,14 +68,14 @@ export async function compareParts(
   if (found.size === 0) return undefined;
   const evidence = members.flatMap((member) => {
     const key = found.get(member.id);
-    return key === undefined ? [] : [`${labelOf(member)} has other data than most members, first at the key ${key}`];
+    return key === undefined ? [] : [`${labelOf(member)} has different data than the majority, first at key ${key}`];
   });
   return { wrong: [...found.keys()], evidence };
 }
 
 /**
- * Votes about each key.
- * @returns for each outvoted member: its index, and the first key that differs. Undefined if some key has no majority
+ * Takes a majority vote on each key.
+ * @returns the index of each outvoted member with the first key that differs, or undefined if some key has no majority
  */
 export function outvotedIn(pages: readonly Pick<RangePage, 'records'>[], voters: number): ReadonlyMap<number, string> | undefined {
   const found = new Map<number, string>();
@@ -87,7 +87,7 @@ export function outvotedIn(pages: readonly Pick<RangePage, 'records'>[], voters:
   for (const key of [...new Set(byKey.flatMap((records) => [...records.keys()]))].sort()) {
     const records = byKey.map((own) => own.get(key));
     const most = records.find((record) => records.filter((other) => other === record).length * 2 > voters);
-    // `undefined` is a record too: most members lack the key.
+    // `undefined` can win the vote too: the majority then lacks the key.
     if (records.filter((record) => record === most).length * 2 <= voters) return undefined;
     for (const [index, record] of records.entries())
       if (record !== most && !found.has(index)) found.set(index, JSON.stringify(Buffer.from(key, 'latin1').toString().slice(0, SHOWN_KEY)));

@@ -8,6 +8,6 @@ test.each([
   [['http://localhost:2380', 'http://10.0.0.1:2380'], false],
   [['http://[fe80::1%eth0]:2380'], false],
   [[], false],
-])('peer URLs %j lead only to their own machine: %s', (urls, local) => {
+])('peer URLs %j are reachable only from their own host: %s', (urls, local) => {
   expect(areLocal(urls)).toBe(local);
 });

@@ -1,7 +1,6 @@
 /**
- * Asks whether etcd runs at the addresses of a planned restore. Usually nothing answers, so each
- * question has a deadline. The clients are loaded only after a connection succeeds, because the
- * gRPC modules take a quarter of a second.
+ * Probes whether etcd is running at the addresses of a planned restore. Usually nothing responds, so each probe has a
+ * timeout. The clients are loaded only after a connection succeeds, because the gRPC modules take 250 ms to load.
  */
 import { lookup } from 'node:dns/promises';
 import type { RequestOptions } from 'node:http';
@@ -17,7 +16,7 @@ export interface PeerSight {
   readonly url: string;
   readonly clusterId: bigint | undefined;
   readonly why?: string;
-  /** Peer URLs of members that have been started: only those have client URLs in the member list. */
+  /** The peer URLs of members that have been started. Only those members have client URLs in the member list. */
   readonly started: readonly string[];
 }
 
@@ -54,18 +53,19 @@ interface PeerAnswer extends Pick<PeerSight, 'clusterId' | 'why' | 'started'> {
 }
 
 /**
- * The client URLs of a cluster, if the address is the peer port of a member. Since 3.6 it answers no calls of clients.
- * @returns undefined if it is none
+ * Returns the cluster's client URLs if the address is a member's peer port. Since 3.6, that port serves no client
+ * calls.
+ * @returns undefined if the address is not a peer port
  */
 export async function clientUrlsBehind(url: string, tls: ClusterAccess['tls'], limits: Limits): Promise<readonly string[] | undefined> {
   const answer = await askPeer(url, tls, limits);
   return answer?.clusterId === undefined ? undefined : (answer.clientUrls ?? []);
 }
 
-/** Bytes. A member takes 200. */
+/** A member takes about 200 bytes. */
 const MAX_LIST = 64 * 1024;
 
-/** Undefined when nothing listens there. */
+/** Returns undefined if nothing listens at the URL. */
 async function askPeer(url: string, tls: ClusterAccess['tls'], { signal, patienceMs }: Limits): Promise<PeerAnswer | undefined> {
   const { promise, resolve } = Promise.withResolvers<PeerAnswer | undefined>();
   let connected = false;
@@ -75,12 +75,12 @@ async function askPeer(url: string, tls: ClusterAccess['tls'], { signal, patienc
     signal: AbortSignal.any([signal, AbortSignal.timeout(patienceMs)]),
     ...(secure ? { ...(await clientContext(tls)), rejectUnauthorized: false } : {}),
   };
-  // An import of node:http reads all its exports, and some of them load undici: 70 ms.
+  // Importing node:http reads all its exports, and some of them load undici, which takes 70 ms.
   const { request: send } = process.getBuiltinModule(secure ? 'node:https' : 'node:http');
   const request = send(`${url}/members`, options, (response) => {
     const id = String(response.headers['x-etcd-cluster-id'] ?? '');
     if (!/^[0-9a-f]{1,16}$/.test(id)) {
-      resolve({ clusterId: undefined, why: `HTTP status ${response.statusCode}, which is not the answer of an etcd member`, started: [] });
+      resolve({ clusterId: undefined, why: `HTTP status ${response.statusCode}, not a response from an etcd member`, started: [] });
       response.destroy();
       return;
     }
@@ -92,7 +92,7 @@ async function askPeer(url: string, tls: ClusterAccess['tls'], { signal, patienc
       if (body.length > MAX_LIST) response.destroy();
     });
     response.on('end', () => known(startedIn(body)));
-    // The headers already had the cluster id.
+    // The headers already contained the cluster ID.
     response.on('close', () => known({ started: [] }));
     response.on('error', () => known({ started: [] }));
   });
@@ -102,7 +102,7 @@ async function askPeer(url: string, tls: ClusterAccess['tls'], { signal, patienc
   return promise;
 }
 
-/** JSON.parse would round the ids, so URLs identify the members. */
+/** Members are identified by URL, because JSON.parse would round their IDs. */
 function startedIn(body: string): Required<Pick<PeerAnswer, 'started' | 'clientUrls'>> {
   let list: unknown;
   try {
@@ -122,8 +122,8 @@ function startedIn(body: string): Required<Pick<PeerAnswer, 'started' | 'clientU
 }
 
 /**
- * Sends our certificate if there is one. The server's certificate is not checked: peers often use
- * another CA, nothing secret is sent, and a false answer can only make etcd-warden refuse a restore.
+ * Sends the client certificate if there is one. The server certificate is not verified: peers often use a different CA,
+ * nothing secret is sent, and a forged response can only make etcd-warden refuse a restore.
  */
 async function clientContext(tls: ClusterAccess['tls']): Promise<{ readonly secureContext?: SecureContext }> {
   if (tls === undefined) return {};
@@ -131,22 +131,22 @@ async function clientContext(tls: ClusterAccess['tls']): Promise<{ readonly secu
   try {
     return { secureContext: new TlsMaterial(tls).context() };
   } catch {
-    return {}; // the files may be gone together with the cluster
+    return {}; // the files may have been lost together with the cluster
   }
 }
 
 function reasonOf(error: Error, patienceMs: number): string {
-  return error.name === 'AbortError' || error.name === 'TimeoutError' ? `no answer within ${patienceMs} ms` : asError(error).message;
+  return error.name === 'AbortError' || error.name === 'TimeoutError' ? `no response within ${patienceMs} ms` : asError(error).message;
 }
 
-/** Returns only the endpoints that answer. Asks without a login first, because a login waits for a quorum. */
+/** Returns only the endpoints that respond. Tries without authentication first, because authentication waits for quorum. */
 export async function askEndpoints(access: ClusterAccess, { signal, patienceMs }: Limits): Promise<EndpointSight[]> {
   const hasty: ClusterAccess = { ...access, requestTimeoutMs: patienceMs, dialTimeoutMs: patienceMs };
   const sights = await Promise.all(
     access.endpoints.map(async (endpoint) => {
       const sight = await askEndpoint({ ...hasty, user: undefined, password: undefined }, endpoint, signal);
       if (access.user === undefined || (sight !== undefined && sight.peerUrls.length > 0)) return sight;
-      // Since 3.5.28 and 3.6.9, etcd tells less without a login.
+      // Since 3.5.28 and 3.6.9, etcd reports less to unauthenticated clients.
       return (await askEndpoint(hasty, endpoint, signal)) ?? sight;
     }),
   );
@@ -164,15 +164,15 @@ async function askEndpoint(access: ClusterAccess, address: string, signal: Abort
     const started = list?.members.flatMap((member) => (member.clientUrls.length > 0 ? member.peerUrls : [])) ?? [];
     return { endpoint: status.endpoint, clusterId: status.clusterId, peerUrls, started };
   } catch {
-    return undefined; // the peer URLs are asked too
+    return undefined; // the peer URLs are probed too
   }
 }
 
-/** Connects, and sends nothing. @throws WardenError `config-invalid` */
+/** Opens a TCP connection and sends nothing. @throws WardenError `config-invalid` */
 export function listens(address: string, { signal, patienceMs }: Limits): Promise<boolean> {
   const { host, port } = parseEndpoint(address, false);
   const { promise, resolve } = Promise.withResolvers<boolean>();
-  // A name may have two addresses: each gets half of the time.
+  // A host name may resolve to two addresses, so each gets half of the timeout.
   const socket = connect({
     host,
     port,

@@ -1,6 +1,6 @@
 /**
- * A page of keys. A generic decoder would create a dozen objects for each key: with 200 000 keys,
- * that is most of the time and memory of a comparison.
+ * Decodes a page of keys. A generic decoder would allocate a dozen objects per key. With 200 000 keys, that is most of
+ * the time and memory of a comparison.
  */
 import { readBytes, readFields, readUint64, skipValue } from '../mvcc/protobuf.ts';
 import type { Codec } from './channel.ts';
@@ -11,10 +11,10 @@ export type PageRequest = Parameters<typeof RANGE.encode>[0];
 
 export interface RangePage {
   readonly clusterId: bigint;
-  /** The newest revision of the member. */
+  /** The member's latest revision. */
   readonly revision: bigint;
   readonly more: boolean;
-  /** All keys of the range, on this page or not. */
+  /** The number of keys in the whole range, not only on this page. */
   readonly count: bigint;
   /** KeyValues as etcd encodes them. */
   readonly records: readonly Buffer[];

@@ -3,7 +3,7 @@ import { parseEndpoint } from './endpoint.ts';
 import { followsLog, sharesLog } from './same-log.ts';
 import { TlsMaterial } from './tls.ts';
 
-/** A cluster whose log grows with each question, beside an etcd that has applied what `applied` says. */
+/** Checks an etcd whose applied index is given by `applied` against a cluster whose log grows with each commit. */
 async function asked(applied: (committed: bigint) => bigint, limitMs = 10_000): Promise<boolean> {
   let committed = 100n;
   const signal = AbortSignal.timeout(limitMs);
@@ -19,28 +19,28 @@ async function asked(applied: (committed: bigint) => bigint, limitMs = 10_000): 
   });
 }
 
-describe('an etcd at a found address', () => {
-  test('belongs to the cluster if it applies each entry that is committed now', async () => {
+describe('an etcd at a discovered address', () => {
+  test('belongs to the cluster if it applies each newly committed entry', async () => {
     expect(await asked((committed) => committed)).toBe(true);
   });
 
-  test('may be a little behind', async () => {
+  test('may lag slightly', async () => {
     let behind = 3n;
     expect(await asked((committed) => (behind > 0n ? committed - behind-- : committed))).toBe(true);
   });
 
-  test('does not if it is a copy that stands still, even at the newest entry', async () => {
+  test('does not belong to the cluster if it is an idle copy, even at the latest entry', async () => {
     expect(await asked(() => 101n, 300)).toBe(false);
     expect(await asked(() => 50n, 300)).toBe(false);
   });
 
-  test('cannot show anything while the cluster commits nothing', async () => {
+  test('cannot be verified while the cluster commits nothing', async () => {
     const [own, found] = ['http://127.0.0.1:1', 'http://127.0.0.1:2'].map((url) => parseEndpoint(url, false));
     const ask = (): Promise<never> => Promise.reject(new Error('etcdserver: no leader'));
     expect(await sharesLog({ ask, tls: new TlsMaterial({}) }, found!, [own!])).toBeUndefined();
   });
 
-  test('does not if it is ahead of the cluster', async () => {
+  test('does not belong to the cluster if it is ahead of the cluster', async () => {
     expect(await asked((committed) => committed + 1n)).toBe(false);
   });
 });

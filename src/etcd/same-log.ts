@@ -1,7 +1,7 @@
 /**
- * Finds out, without sending a secret, whether an address leads to a member of the cluster. Ids and
- * revisions do not tell: etcd names them to everybody, and a copy of the data has them too. Only a member
- * applies the entries that are committed now (docs/decisions/etcd-clients.md).
+ * Checks whether an address leads to a member of the cluster, without sending a secret. IDs and revisions cannot prove
+ * that: etcd reveals them to any client, and a copy of the data has them too. Only a member applies newly committed
+ * entries (docs/decisions/etcd-clients.md).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Codec } from './channel.ts';
@@ -11,49 +11,49 @@ import { pageParser, readPage } from './metrics-page.ts';
 import { within } from './time-limit.ts';
 import type { TlsMaterial } from './tls.ts';
 
-/** A copy that stands still may have the right index by chance, but not the next one too. */
+/** An idle copy may have the right index by chance, but not the next index too. */
 const TIMES = 2;
 const PAUSE_MS = 50;
-/** A member that is behind needs a moment. */
+/** A lagging member needs time to catch up. */
 const PATIENCE_MS = 3_000;
 
 export interface Indexes {
-  /** Commits an entry. @returns its index in raft's log, or a higher one */
+  /** Commits an entry. @returns its index in the raft log, or a higher index */
   readonly commit: () => Promise<bigint>;
-  /** The newest entry that the unknown etcd has applied. */
+  /** Returns the latest index that the unverified etcd has applied. */
   readonly applied: () => Promise<bigint>;
 }
 
 export interface Asking {
-  /** One call, with a token only at configured endpoints. */
+  /** Makes one call. Only configured endpoints receive a token. */
   readonly ask: <Request, Reply>(at: Endpoint, codec: Codec<Request, Reply>, request: Request, signal: AbortSignal) => Promise<Reply>;
   readonly tls: TlsMaterial;
 }
 
 /**
- * @param configured one of them may belong to another cluster, so each is tried
- * @returns undefined if nothing can be committed now, as without a quorum
+ * @param configured each is tried, because one of them may belong to a different cluster
+ * @returns undefined if nothing can be committed now, for example without quorum
  */
 export async function sharesLog({ ask, tls }: Asking, found: Endpoint, configured: readonly Endpoint[]): Promise<boolean | undefined> {
   const soon = <T>(work: (signal: AbortSignal) => Promise<T>): Promise<T | undefined> =>
     within(PATIENCE_MS, undefined, work).catch(() => undefined);
-  // Every etcd answers an empty transaction to everybody, except a learner.
+  // Every member except a learner serves an empty transaction to any client.
   const theirs = soon(async (signal) => (await ask(found, TXN, {}, signal)).header?.clusterId);
   const tries = configured.map(async (own) => {
     let commits = false;
     const follows = await soon(async (signal) => {
       const commit = async (): Promise<bigint> => {
-        await ask(own, ALARM, { action: 0, memberId: 0n, alarm: 0 }, signal); // a question that raft writes into its log
+        await ask(own, ALARM, { action: 0, memberId: 0n, alarm: 0 }, signal); // a read that goes through the raft log
         commits = true;
         return (await ask(own, STATUS, {}, signal)).raftIndex;
       };
       const isForeign = async (): Promise<false> => {
         const [foreign, { header }] = await Promise.all([theirs, ask(own, STATUS, {}, signal)]);
         if (foreign !== undefined && foreign !== header?.clusterId) return false;
-        return new Promise(() => {}); // an equal id proves nothing
+        return new Promise(() => {}); // an equal ID proves nothing
       };
       const isOurs = followsLog({ commit, applied: () => appliedIndexAt(found, tls, signal) }, signal);
-      // Another id is certain, and spares the wait.
+      // A different cluster ID is conclusive, and avoids the wait.
       return await Promise.race([isOurs, isForeign()]);
     });
     return follows ?? (commits ? false : undefined);
@@ -72,13 +72,13 @@ export async function followsLog({ commit, applied }: Indexes, signal: AbortSign
       index = await applied();
     }
     committed = await commit();
-    // It was read before this entry existed.
+    // The applied index was read before this entry existed, so it must be lower.
     if (index >= committed) return false;
   }
   return true;
 }
 
-/** Every etcd shows this to everybody, at its client address. */
+/** etcd exposes this metric to any client, at its client address. */
 async function appliedIndexAt(endpoint: Endpoint, tls: TlsMaterial, signal: AbortSignal): Promise<bigint> {
   let index: bigint | undefined;
   const parser = pageParser({

@@ -1,13 +1,13 @@
-/** Reads and writes one key during an attempt of the coordination client. Reads are linearizable. */
+/** Reads and writes one key within an attempt of the failover client. Reads are linearizable. */
 import { type KeyValue, parseKeyValue } from '../mvcc/key-value.ts';
 import { PUT, TXN } from './codecs.ts';
 import type { Attempt } from './coordination-link.ts';
 import { RANGE_PAGE } from './range-page.ts';
 
-/** Compare.target; the result 0 means equal. */
+/** The MOD value of Compare.target. The default result, 0, means EQUAL. */
 export const COMPARE_MOD = 2;
 
-/** @param revision 0n = the newest */
+/** @param revision 0n for the latest */
 export async function readKey({ call }: Attempt, key: string | Buffer, revision = 0n): Promise<KeyValue | undefined> {
   const { records } = await call(RANGE_PAGE, { key: Buffer.from(key), revision });
   return records.map(parseKeyValue)[0];
@@ -27,9 +27,9 @@ export interface Swap {
 
 export interface Swapped {
   readonly done: boolean;
-  /** Of the cluster after the transaction. */
+  /** The cluster revision after the transaction. */
   readonly revision: bigint;
-  /** What stands there instead. */
+  /** The current key, if the condition failed. */
   readonly found: KeyValue | undefined;
 }
 

@@ -1,16 +1,16 @@
-/** The last served slot of a schedule, so that no other daemon serves it again. */
+/** Records the last served slot of a schedule, so that no other daemon serves it again. */
 import type { CoordinationClient } from './coordination-client.ts';
 import { readKey, swapKey } from './single-key.ts';
 
 export interface SlotRecord {
-  /** RFC 3339. */
+  /** An RFC 3339 timestamp. */
   readonly slot: string;
   readonly id: string;
   readonly by: string;
   readonly at: string;
 }
 
-/** A record further in the future comes from a wrong clock, and must not stop the backups until then. */
+/** A record further in the future than this comes from a wrong clock, and must not suppress backups until then. */
 const CLOCK_TOLERANCE_MS = 10 * 60_000;
 
 export async function readSlot(client: CoordinationClient, key: string, signal: AbortSignal | undefined): Promise<SlotRecord | undefined> {
@@ -18,7 +18,7 @@ export async function readSlot(client: CoordinationClient, key: string, signal: 
   return found === undefined ? undefined : parseSlot(found.value.toString());
 }
 
-/** Whether this slot or a later one was served. Slots before a served one need no backup any more. */
+/** Whether this slot or a later one was served. Slots before a served slot no longer need a backup. */
 export function served(record: SlotRecord | undefined, slot: string, now: number): boolean {
   if (record === undefined) return false;
   const recorded = Date.parse(record.slot);
@@ -27,7 +27,7 @@ export function served(record: SlotRecord | undefined, slot: string, now: number
   return recorded > asked && recorded <= now + CLOCK_TOLERANCE_MS;
 }
 
-/** Compares and swaps, so that two daemons that finish together keep the newer slot. */
+/** Uses compare-and-swap, so that the newer slot wins if two daemons finish concurrently. */
 export async function recordSlot(
   client: CoordinationClient,
   key: string,
@@ -41,13 +41,13 @@ export async function recordSlot(
       if (served(present, record.slot, Date.now())) return;
       const swapped = await swapKey(attempt, { key, value: JSON.stringify(record), modRevision: found?.modRevision ?? 0n });
       if (swapped.done) return;
-      // Another daemon was quicker. The loop ends with the attempt.
+      // Another daemon wrote first. The deadline of the attempt bounds this loop.
       found = swapped.found;
     }
   });
 }
 
-/** An unreadable record counts as absent: one backup too many is better than none. */
+/** An unreadable record counts as absent, because an extra backup is better than none. */
 function parseSlot(text: string): SlotRecord | undefined {
   try {
     const value: unknown = JSON.parse(text);

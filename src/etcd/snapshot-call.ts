@@ -1,7 +1,6 @@
 /**
- * The Snapshot call, on node:http2 itself. All other calls use grpc-js, which copies each message
- * and passes it through five layers: 1.7 s of processor time for 500 MB, against 0.7 s here
- * (docs/decisions/etcd-clients.md).
+ * The Snapshot call, directly on node:http2. Other calls use grpc-js, which copies each message and passes it through
+ * five layers: 1.7 s of CPU time for 500 MB, compared with 0.7 s here (docs/decisions/etcd-clients.md).
  */
 import type { Endpoint } from './endpoint.ts';
 import { callStream, type StreamLimits } from './http2-call.ts';
@@ -11,11 +10,11 @@ import type { SnapshotMessage } from './types.ts';
 
 export const SNAPSHOT_METHOD = 'Maintenance/Snapshot';
 
-/** An empty SnapshotRequest: not compressed, no bytes. */
+/** An empty, uncompressed SnapshotRequest. */
 const REQUEST = Buffer.alloc(5);
 
 export interface SnapshotSink {
-  /** What arrived together. The call pauses until `resume`, and the pieces are valid until then. */
+  /** Receives the pieces that arrived together. The call pauses until `resume`, and the pieces are valid until then. */
   pieces(pieces: readonly SnapshotMessage[]): void;
   end(): void;
   /** Called once, instead of `end`, with `code` and `details` as in gRPC. */
@@ -24,7 +23,7 @@ export interface SnapshotSink {
 
 export interface SnapshotCall {
   resume(): void;
-  /** Ends the read transaction on the member. The sink gets nothing more. */
+  /** Ends the read transaction on the member. The sink receives nothing more. */
   cancel(): void;
 }
 

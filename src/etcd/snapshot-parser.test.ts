@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { encode, type Field } from '../../test/support/wire.ts';
 import { createSnapshotParser } from './snapshot-parser.ts';
 
-/** As gRPC frames it. */
+/** Adds the gRPC message prefix. */
 function framed(message: Buffer): Buffer {
   const prefix = Buffer.alloc(5);
   prefix.writeUInt32BE(message.length, 1);
@@ -23,14 +23,14 @@ function collect(chunks: readonly Buffer[]) {
   return { bytes: Buffer.concat(blobs), pieces: blobs.length, after, version, atBoundary: parser.atBoundary };
 }
 
-/** Cuts the bytes at the given places. */
+/** Splits the bytes at the given offsets. */
 function cutAt(bytes: Buffer, places: readonly number[]): Buffer[] {
   const cuts = [...new Set(places.map((place) => place % (bytes.length + 1)))].sort((a, b) => a - b);
   return [0, ...cuts].map((from, index) => bytes.subarray(from, cuts[index] ?? bytes.length));
 }
 
 describe('the snapshot parser', () => {
-  test('the pieces are the database, however the stream is cut, and each tells how much remains', () => {
+  test('the pieces add up to the database however the stream is split, and each reports how much remains', () => {
     const sizes = fc.array(fc.integer({ min: 0, max: 300 }), { minLength: 1, maxLength: 8 });
     fc.assert(
       fc.property(sizes, fc.array(fc.nat(5_000)), fc.constantFrom('', '3.6.0'), (lengths, places, version) => {
@@ -56,7 +56,7 @@ describe('the snapshot parser', () => {
     );
   });
 
-  test('fields that are not known are passed over, and the version is told with what follows it', () => {
+  test('unknown fields are skipped, and the version is reported with the pieces that follow it', () => {
     const unknown: Field[] = [
       [1, encode([1, 7n], [2, 8n])],
       [9, 300],
@@ -68,12 +68,12 @@ describe('the snapshot parser', () => {
     expect(collect([stream])).toMatchObject({ bytes: Buffer.from('abcdef'), version: '3.6.0', atBoundary: true });
   });
 
-  test('a database of terabytes is announced exactly', () => {
+  test('the size of a multi-terabyte database is reported exactly', () => {
     const remaining = 5 * 1024 ** 4 + 12_345;
     expect(collect([framed(encode([2, remaining], [3, Buffer.from('x')]))]).after).toEqual([remaining + 1]);
   });
 
-  test('empty messages are no pieces', () => {
+  test('empty messages produce no pieces', () => {
     expect(collect([framed(Buffer.alloc(0)), framed(encode([2, 7]))])).toMatchObject({ pieces: 0, atBoundary: true });
   });
 
@@ -86,16 +86,16 @@ describe('the snapshot parser', () => {
     ['a compressed message', Buffer.from([1, 0, 0, 0, 1, 0]), /flag 1/],
     ['a group', framed(Buffer.from([0x0b])), /wire type 3/],
     ['a blob longer than its message', framed(Buffer.from([0x1a, 0x7f, 0x00])), /inside a field/],
-    ['a number without end', framed(Buffer.alloc(20, 0xff)), /number without end/],
+    ['an unterminated varint', framed(Buffer.alloc(20, 0xff)), /unterminated varint/],
   ])('%s is an error', (_, stream, sentence) => {
     expect(() => collect([stream])).toThrow(sentence);
   });
 
-  test('whatever the bytes are, the parser throws an Error or reads them', () => {
+  test('any input either parses or throws an Error', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         const stream = Buffer.from(bytes);
-        if (stream.length > 0) stream[0] = 0; // past the first gate
+        if (stream.length > 0) stream[0] = 0; // pass the check of the compression flag
         try {
           collect([stream]);
         } catch (error) {

@@ -1,27 +1,27 @@
 /**
- * Parses a snapshot stream without copying. A gRPC message has a prefix of five bytes (compression
- * flag, length) and a SnapshotResponse: 1 header (never sent here), 2 remaining_bytes uint64, 3
- * blob bytes, 4 version string (3.6+). etcd writes the fields in this order, so each piece of a
- * blob can be passed on as it arrives. In another order the lengths would be wrong, and the intake
- * refuses them. A general decoder would copy every byte of the database once more.
+ * Parses a snapshot stream without copying. A gRPC message has a five-byte prefix (compression flag, length) and a
+ * SnapshotResponse: 1 header (never sent here), 2 remaining_bytes uint64, 3 blob bytes, 4 version string (3.6+). etcd
+ * writes the fields in this order, so each piece of a blob can be passed on as it arrives. In any other order the
+ * lengths would be wrong, and the intake would reject them. A generic decoder would copy every byte of the database
+ * once more.
  */
 import type { SnapshotMessage } from './types.ts';
 
 const PREFIX_LENGTH = 5;
 const FIELD = { remaining: 2, blob: 3, version: 4 } as const;
 const WIRE = { varint: 0, fixed64: 1, bytes: 2, fixed32: 5 } as const;
-/** A version is a few characters long; the rest is not kept. */
+/** A version is a few characters long. Anything beyond this length is dropped. */
 const MAX_VERSION = 64;
 
 type State = 'prefix' | 'tag' | 'remaining' | 'number' | 'length' | 'blob' | 'version' | 'skip';
 
 export interface SnapshotParser {
   write(chunk: Buffer): void;
-  /** The stream may end here. */
+  /** Whether the parser is between messages, where the stream may end. */
   readonly atBoundary: boolean;
 }
 
-/** @param onPiece gets each piece of a blob, as a view of the chunk */
+/** @param onPiece receives each piece of a blob, as a view of the chunk */
 export function createSnapshotParser(onPiece: (piece: SnapshotMessage) => void): SnapshotParser {
   let state: State = 'prefix';
   let prefixRead = 0;
@@ -68,7 +68,7 @@ export function createSnapshotParser(onPiece: (piece: SnapshotMessage) => void):
     value += (byte & 0x7f) * scale;
     if (byte >= 0x80) {
       scale *= 128;
-      if (scale > 2 ** 70 || messageLeft === 0) throw new Error('the snapshot stream holds a number without end');
+      if (scale > 2 ** 70 || messageLeft === 0) throw new Error('the snapshot stream contains an unterminated varint');
       return;
     }
     const number = value;
@@ -85,7 +85,7 @@ export function createSnapshotParser(onPiece: (piece: SnapshotMessage) => void):
   function readPrefix(byte: number): void {
     if (prefixRead === 0) {
       // The client accepts no compression.
-      if (byte !== 0) throw new Error(`the snapshot stream holds a message with flag ${byte}`);
+      if (byte !== 0) throw new Error(`the snapshot stream contains a message with flag ${byte}`);
       messageLeft = 0;
     } else {
       messageLeft = messageLeft * 256 + byte;
@@ -93,7 +93,7 @@ export function createSnapshotParser(onPiece: (piece: SnapshotMessage) => void):
     prefixRead++;
     if (prefixRead < PREFIX_LENGTH) return;
     prefixRead = 0;
-    remaining = 0; // zero is not written
+    remaining = 0; // protobuf omits a zero value
     if (messageLeft > 0) state = 'tag';
   }
 
@@ -105,7 +105,7 @@ export function createSnapshotParser(onPiece: (piece: SnapshotMessage) => void):
     else if (wire === WIRE.fixed64 || wire === WIRE.fixed32) {
       state = 'skip';
       fieldLeft = wire === WIRE.fixed64 ? 8 : 4;
-    } else throw new Error(`the snapshot stream holds wire type ${wire}`);
+    } else throw new Error(`the snapshot stream contains wire type ${wire}`);
     if (messageLeft === 0) throw new Error('a message of the snapshot stream ends inside a field');
     checkField();
   }

@@ -1,7 +1,7 @@
 /**
- * The snapshot stream as batches of messages. The stream is one read transaction on the member, so it
- * should run at full speed. A batch is what arrived together, and the next read waits until the consumer
- * is done with it; meanwhile the kernel takes more.
+ * Delivers the snapshot stream as batches of messages. The stream is one read transaction on the member, so it should
+ * run at full speed. A batch is the data that arrived together. The next read waits until the consumer is done with the
+ * batch, while the kernel buffers more data.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../errors.ts';
@@ -10,7 +10,7 @@ import type { SnapshotMessage } from './types.ts';
 
 export interface StreamWatch {
   readonly endpoint: string;
-  /** Milliseconds without a byte, not counting the time in which the consumer is busy. */
+  /** The maximum time without data, excluding the time in which the consumer is busy. */
   readonly idleTimeoutMs: number;
   readonly maxRate: number;
   readonly signal: AbortSignal | undefined;
@@ -18,9 +18,9 @@ export interface StreamWatch {
 }
 
 /**
- * Does not check whether a stream that ended is complete: its trailer tells that.
- * @throws WardenError `snapshot-stalled` without a byte for too long, `snapshot-cut` after a
- *   failure in the middle, otherwise the error of `explain`
+ * Does not check whether the stream is complete. Its trailer shows that.
+ * @throws WardenError `snapshot-stalled` after the idle timeout, `snapshot-cut` after a mid-stream failure, otherwise
+ *   the error from `explain`
  */
 export async function* snapshotBatches(
   open: (sink: SnapshotSink) => SnapshotCall,
@@ -77,8 +77,8 @@ export async function* snapshotBatches(
     settle(
       new WardenError(
         'snapshot-stalled',
-        `the snapshot from ${watch.endpoint} sent no byte for ${watch.idleTimeoutMs} ms, after ${received} bytes`,
-        { hint: 'the member hangs or the network drops packets; etcd-warden tries another member if there is one' },
+        `the snapshot from ${watch.endpoint} stalled: no data for ${watch.idleTimeoutMs} ms, after ${received} bytes`,
+        { hint: 'the member is hung or the network is dropping packets; etcd-warden tries another member if there is one' },
       ),
     );
   }, watch.idleTimeoutMs);
@@ -120,10 +120,7 @@ export async function* snapshotBatches(
   }
 }
 
-/**
- * Waits until the bytes so far were due. A pause is not made up for later, so the rate never
- * exceeds the limit.
- */
+/** Returns a function that waits until the bytes so far are due. Idle time earns no credit, so the rate never exceeds the limit. */
 function createPace(maxRate: number, signal: AbortSignal | undefined): (bytes: number) => Promise<void> | undefined {
   if (maxRate <= 0) return () => undefined;
   let due = performance.now();

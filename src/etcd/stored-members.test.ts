@@ -7,13 +7,13 @@ const ids = (count: number, from: bigint): string[] => Array.from({ length: coun
 const members = (count: number): Entries =>
   ids(count, 2n ** 63n).map((id) => [id, `{"id":${BigInt(`0x${id}`)},"peerURLs":["http://10.0.0.1:2380"],"name":"${id}"}`]);
 const removed = (count: number): Entries => ids(count, 2n ** 62n).map((id) => [id, 'removed']);
-/** As in etcd, these are most of the pages. */
+/** As in etcd, key records make up most of the pages. */
 const records: Entries = Array.from({ length: 2_000 }, (_, i) => [
   Buffer.from([0, 0, 0, 0, 0, 0, i >> 8, i & 255, 0x5f, 0]),
   'x'.repeat(50),
 ]);
 
-/** The messages use one buffer, as those from a socket do. */
+/** The messages reuse one buffer, like those from a socket. */
 function clientWith(bytes: Buffer, step: number) {
   const sent = { bytes: 0 };
   const buffer = Buffer.alloc(step);
@@ -36,7 +36,7 @@ describe('the member list is read from a stream', () => {
     ['in odd pieces', 3, 1, { pageSize: 4096, fanout: 20 }, 4_321],
     ['with lists of many pages', 300, 2_000, { pageSize: 4096, fanout: 20 }, 32_768],
     ['with pages of 64 KiB', 9, 40, { pageSize: 65_536, fanout: 200 }, 32_768],
-    ['from a big-endian machine', 9, 40, { bigEndian: true }, 1_000],
+    ['from a big-endian host', 9, 40, { bigEndian: true }, 1_000],
   ])('%s', async (_, listed, gone, layout, step) => {
     const { bytes } = boltFile({ key: records, members: members(listed), members_removed: removed(gone), meta: [] }, layout);
     const list = await streamStoredList(clientWith(bytes, step).client, options);
@@ -45,14 +45,14 @@ describe('the member list is read from a stream', () => {
     expect(list.auth).toBe(false);
   });
 
-  test('and the stream ends once the list has come', async () => {
+  test('and the stream is canceled once the list has arrived', async () => {
     const { bytes } = boltFile({ members: members(3), meta: [], zzz: [] }, { pageSize: 4096, fanout: 20 });
     const { client, sent } = clientWith(Buffer.concat([bytes, Buffer.alloc(2 ** 20)]), 32_768);
     expect((await streamStoredList(client, options)).members).toHaveLength(3);
     expect(sent.bytes).toBeLessThan(200_000);
   });
 
-  test('unless it is cut before', async () => {
+  test('unless the stream is truncated before the list', async () => {
     const { bytes } = boltFile({ key: records, members: members(3), meta: [] }, { pageSize: 4096, fanout: 20 });
     const { client } = clientWith(bytes, 32_768);
     const short = {
@@ -67,7 +67,7 @@ describe('the member list is read from a stream', () => {
     await expect(streamStoredList(short, options)).rejects.toMatchObject({ code: 'snapshot-cut' });
   });
 
-  test('and other bytes are refused', async () => {
+  test('and data that is not a database is rejected', async () => {
     await expect(streamStoredList(clientWith(Buffer.alloc(300_000, 7), 32_768).client, options)).rejects.toMatchObject({
       code: 'not-bolt',
     });

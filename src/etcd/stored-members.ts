@@ -1,4 +1,4 @@
-/** Reads the member list that is stored in a member's database. No call of etcd shows it. */
+/** Reads the member list that is stored in a member's database. No etcd API exposes it. */
 import { openBolt } from '../boltdb/bolt.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { WardenError } from '../errors.ts';
@@ -24,14 +24,14 @@ export async function readStoredList(file: RandomAccess, signal: AbortSignal): P
   return { ...(await membersOf(db, signal)), auth: await isAuthEnabled(db, signal) };
 }
 
-/** Streams a snapshot from the member, and ends it as soon as the lists have come. */
+/** Streams a snapshot from the member, and cancels it as soon as the lists have arrived. */
 export async function streamStoredList(
   client: Pick<MemberClient, 'endpoint' | 'snapshot'>,
   { signal, maxRate, onProgress }: StreamOptions,
 ): Promise<StoredList> {
   let pages: StreamedPages | undefined;
   let received = 0;
-  // The meta pages are the first ones.
+  // The meta pages come first.
   let awaited = 0;
   for await (const batch of client.snapshot({ signal, maxRate })) {
     for (const { blob, remaining } of batch) {

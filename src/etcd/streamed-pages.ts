@@ -1,7 +1,7 @@
 /**
- * Keeps the few pages of a streamed database that lead to the lists of members: those with buckets, and
- * those whose first key is the id of a member. So one pass is enough, without a file, although the stream
- * has the pages in the order of their numbers.
+ * Keeps the few pages of a streamed database that lead to the member lists: pages with buckets, and pages whose first
+ * key is a member ID. So a single pass without a file is enough, although the stream delivers the pages in numerical
+ * order.
  */
 import { type Meta, readMetas } from '../boltdb/meta.ts';
 import { BUCKET_FLAG, HEADER_LENGTH, LEAF } from '../boltdb/page.ts';
@@ -10,10 +10,10 @@ import { WardenError } from '../errors.ts';
 
 /** Both meta pages, for pages of up to 64 KiB. */
 const HEAD_BYTES = 128 * 1024;
-/** A member takes some 200 bytes. */
+/** A member takes about 200 bytes. */
 const MAX_BYTES = 32 * 2 ** 20;
 
-/** The stream has not come to this page yet, or it was not kept. */
+/** The stream has not reached this page yet, or the page was not kept. */
 export class PageMissing extends Error {
   readonly page: number;
 
@@ -27,20 +27,20 @@ export class StreamedPages implements RandomAccess {
   readonly size: number;
   readonly #kept = new Map<number, Buffer>();
   #meta: Meta | undefined;
-  /** What does not fill a page yet. */
+  /** The bytes that do not fill a page yet. */
   #rest: Buffer = Buffer.alloc(0);
   #next = 0;
   /** Pages before this one belong to a run whose first page was kept. */
   #runEnd = 0;
 
-  /** @param size bytes of the database */
+  /** @param size the database size in bytes */
   constructor(size: number) {
     this.size = size;
   }
 
   /**
-   * @param bytes the next ones; the caller may reuse the buffer
-   * @throws WardenError `not-bolt`, `failed` for too many pages
+   * @param bytes the next bytes of the stream; the caller may reuse the buffer
+   * @throws WardenError `not-bolt`, or `failed` if there are too many pages to keep
    */
   async add(bytes: Buffer): Promise<void> {
     if (this.#meta !== undefined) return this.#split(this.#meta.pageSize, bytes);
@@ -87,18 +87,18 @@ export class StreamedPages implements RandomAccess {
     this.#next += 1;
     if (id >= this.#runEnd) {
       if (!leadsToMembers(page, id, this.#meta!)) return;
-      // The count is not trusted: in a page that is free it is an old one.
+      // The overflow count is not trusted, because it is stale in a free page.
       this.#runEnd = id + 1 + (id < 2 ? 0 : Math.min(this.#meta!.order.u32(page, 12), MAX_BYTES / page.length));
     }
     if ((this.#kept.size + 1) * page.length > MAX_BYTES)
-      throw new WardenError('failed', `the lists of members take more than ${MAX_BYTES} bytes of the database`);
+      throw new WardenError('failed', `the member lists take up more than ${MAX_BYTES} bytes of the database`);
     this.#kept.set(id, Buffer.from(page));
   }
 }
 
 function leadsToMembers(page: Buffer, id: number, { order, root }: Meta): boolean {
   if (id < 2 || BigInt(id) === root) return true;
-  // Large values continue on pages without a header, where any bytes can be.
+  // Large values continue on overflow pages, which have no header and can contain any bytes.
   if (order.id(page, 0) !== id || order.u16(page, 10) === 0) return false;
   const isLeaf = order.u16(page, 8) === LEAF;
   if (isLeaf && (order.u32(page, HEADER_LENGTH) & BUCKET_FLAG) !== 0) return true;

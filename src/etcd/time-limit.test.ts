@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { interruption } from './call-errors.ts';
 import { within } from './time-limit.ts';
 
-/** What the signal says when it aborts. */
+/** Resolves with the abort reason. */
 function reasonOf(signal: AbortSignal): Promise<unknown> {
   return new Promise((resolve) => {
     if (signal.aborted) resolve(signal.reason);
@@ -11,15 +11,15 @@ function reasonOf(signal: AbortSignal): Promise<unknown> {
   });
 }
 
-test('the signal aborts when the time is over, which counts as that of AbortSignal.timeout does', async () => {
+test('the signal aborts after the timeout, which is classified like AbortSignal.timeout', async () => {
   const timedOut = await within(1, undefined, async (inTime) => {
     await reasonOf(inTime);
     return interruption(inTime, 'a call');
   });
-  expect(timedOut).toMatchObject({ code: 'timeout', message: 'a call did not end in time' });
+  expect(timedOut).toMatchObject({ code: 'timeout', message: 'a call timed out' });
 });
 
-test('the signal aborts with that of the caller, and with its reason, also when that was before', async () => {
+test("the signal aborts with the caller's signal and its reason, even if that has already aborted", async () => {
   const caller = new AbortController();
   const why = new Error('stopped');
   const during = within(60_000, caller.signal, (inTime) => {
@@ -30,7 +30,7 @@ test('the signal aborts with that of the caller, and with its reason, also when 
   expect(await within(60_000, caller.signal, reasonOf)).toBe(why);
 });
 
-test('what the work says is said, and nothing listens to the caller afterwards', async () => {
+test('the result or error of the work is passed on, and no abort listener remains', async () => {
   const { signal } = new AbortController();
   expect(await within(60_000, signal, () => Promise.resolve(getEventListeners(signal, 'abort').length))).toBe(1);
   await expect(within(60_000, signal, () => Promise.reject(new Error('no')))).rejects.toThrow('no');

@@ -1,12 +1,12 @@
 /**
- * Runs `work` with a signal that aborts with `signal` or after the timeout. It leaves nothing
- * behind, unlike AbortSignal.any with AbortSignal.timeout: Node (24.21) keeps both until the time
- * is over, and nested ones for ever, 330 bytes for each call.
+ * Runs `work` with a signal that aborts with `signal` or after the timeout. Unlike AbortSignal.any with
+ * AbortSignal.timeout, it leaks nothing: Node (24.21) retains those two until the timeout, and nested ones forever, at
+ * 330 bytes per call.
  */
 export async function within<T>(timeoutMs: number, signal: AbortSignal | undefined, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const stop = new AbortController();
   const onAbort = (): void => stop.abort(signal?.reason);
-  const timer = setTimeout(() => stop.abort(new DOMException('it did not end in time', 'TimeoutError')), timeoutMs);
+  const timer = setTimeout(() => stop.abort(new DOMException('the operation timed out', 'TimeoutError')), timeoutMs);
   if (signal?.aborted === true) onAbort();
   else signal?.addEventListener('abort', onAbort, { once: true });
   try {

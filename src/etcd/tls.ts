@@ -1,6 +1,6 @@
 /**
- * TLS for connections to members. Other programs (cert-manager, kubeadm, step) replace the files, so
- * every new connection checks them. etcd's own client reloads certificate and key, but not the CA.
+ * TLS for connections to members. Other tools (cert-manager, kubeadm, step) rotate the files, so every new connection
+ * checks them for changes. etcd's own client reloads the certificate and key, but not the CA.
  */
 import { readFileSync, statSync } from 'node:fs';
 import { isIP } from 'node:net';
@@ -34,9 +34,9 @@ export class TlsMaterial {
   }
 
   /**
-   * Returns the same object until a file changes, so that callers can compare. During a replacement
-   * the files may not fit together; then the last good context stays in use.
-   * @throws WardenError `tls-failed` when the files were never usable
+   * Returns the same object until a file changes, so that callers can compare by identity. During a rotation the files
+   * may not match; the last good context then stays in use.
+   * @throws WardenError `tls-failed` if the files were never usable
    */
   context(): SecureContext {
     const stamp = this.#stamp();
@@ -59,16 +59,13 @@ export class TlsMaterial {
     };
   }
 
-  /**
-   * The server name to send. grpc-js would send an IP address, which RFC 6066 forbids; Node warns
-   * about it on stderr.
-   */
+  /** Sets the server name for SNI. grpc-js would send an IP address, which RFC 6066 forbids and Node warns about on stderr. */
   channelOptions(endpoint: Endpoint): ChannelOptions {
     const name = this.#access.serverName ?? (isIP(endpoint.host) === 0 ? endpoint.host : 'etcd.invalid');
     return { 'grpc.ssl_target_name_override': name };
   }
 
-  /** Checks the certificate against the dialled host, or the configured server name. */
+  /** Verifies the certificate against the dialed host, or the configured server name. */
   verification(endpoint: Endpoint): Verification {
     if (this.#access.insecureSkipVerify) return { rejectUnauthorized: false, checkServerIdentity: () => undefined };
     const expected = this.#access.serverName ?? endpoint.host;
@@ -97,7 +94,7 @@ export class TlsMaterial {
       if (fault !== undefined) throw new WardenError('tls-failed', fault.message, { hint: fault.hint, cause: error });
       const files = [caFile, certFile, keyFile].filter((file) => file !== undefined).join(', ');
       throw new WardenError('tls-failed', `the TLS files cannot be used (${files}): ${asError(error).message}`, {
-        hint: 'they must be PEM, and the key must belong to the certificate and have no passphrase',
+        hint: 'they must be in PEM format, and the key must match the certificate and have no passphrase',
         cause: error,
       });
     }
@@ -109,7 +106,7 @@ export class TlsMaterial {
   }
 }
 
-/** Names the file, which OpenSSL does not. */
+/** Identifies the file at fault, which OpenSSL's error does not. */
 function faultOfPair(
   { certFile, keyFile }: TlsAccess,
   cert: Buffer | undefined,
@@ -122,16 +119,13 @@ function faultOfPair(
   if (key?.includes('ENCRYPTED') === true)
     return {
       message: `the private key ${keyFile} has a passphrase`,
-      hint: 'use a copy without one; `openssl pkey -in KEY -out COPY` makes it',
+      hint: 'use a copy without a passphrase; create it with `openssl pkey -in KEY -out COPY`',
     };
   if (!/key values mismatch/i.test(message)) return undefined;
-  return { message: `the private key ${keyFile} does not belong to the certificate ${certFile}`, hint };
+  return { message: `the private key ${keyFile} does not match the certificate ${certFile}`, hint };
 }
 
-/**
- * Changes when the file is replaced or rewritten. Kubernetes swaps a symbolic link, which changes
- * the inode.
- */
+/** Returns a value that changes when the file is replaced or rewritten. Kubernetes swaps a symbolic link, which changes the inode. */
 function stampOf(file: string | undefined): string {
   if (file === undefined) return '-';
   const stat = statSync(file, { throwIfNoEntry: false, bigint: true });

@@ -1,4 +1,4 @@
-/** Types of the etcd clients. Ids are bigint here, and lower-case hex without padding in output. */
+/** Types of the etcd clients. IDs are bigint here, and lowercase hex without padding in output. */
 import type { ErrorDetails } from '../errors.ts';
 
 export interface ClusterAccess {
@@ -8,7 +8,7 @@ export interface ClusterAccess {
    * certificate is configured, otherwise http.
    */
   readonly endpoints: readonly string[];
-  /** If `endpoints` has addresses that were found: those that a person configured. Only they get the password. */
+  /** The configured endpoints, if `endpoints` contains discovered addresses. Only these receive the password. */
   readonly configured?: readonly string[];
   readonly tls?:
     | {
@@ -20,13 +20,13 @@ export interface ClusterAccess {
       }
     | undefined;
   readonly user?: string | undefined;
-  /** Called at each login, so that a changed password file counts. */
+  /** Called at each authentication, so that a changed password file takes effect. */
   readonly password?: (() => string) | undefined;
   readonly requestTimeoutMs: number;
   readonly dialTimeoutMs: number;
-  /** Milliseconds without a new byte after which a snapshot has failed. */
+  /** A snapshot fails if no data arrives for this long. */
   readonly streamIdleTimeoutMs: number;
-  /** Find more endpoints through the member list. */
+  /** Whether to discover more endpoints from the member list. */
   readonly discover: boolean;
 }
 
@@ -43,7 +43,7 @@ export interface MemberStatus {
   readonly memberId: bigint;
   readonly name: string;
   readonly role: Role;
-  /** 0n when the member knows no leader. */
+  /** 0n if the member has no leader. */
   readonly leader: bigint;
   readonly version: string;
   readonly storageVersion: string | undefined;
@@ -57,10 +57,7 @@ export interface MemberStatus {
   readonly revision: bigint;
   readonly alarms: readonly Alarm[];
   readonly latencyMs: number;
-  /**
-   * The endpoint is a load balancer, and the member answers at no other address: the next
-   * connection may lead to another member.
-   */
+  /** The endpoint is a load balancer, and the member responds at no other address. The next connection may reach a different member. */
   readonly balanced?: true;
 }
 
@@ -94,32 +91,29 @@ export interface Member extends ListedMember {
   readonly reachable: boolean;
   readonly status: MemberStatus | undefined;
   readonly endpoint: string | undefined;
-  /** The address where it was asked; undefined when none of its addresses may be dialled. */
+  /** The address at which the member was queried. Undefined if none of its addresses may be dialed. */
   readonly askedAt: string | undefined;
-  /** Why the member does not answer, or why a linearizable read through it failed. */
+  /** Why the member does not respond, or why a linearizable read through it failed. */
   readonly error: MemberError | undefined;
-  /**
-   * Milliseconds of a linearizable read through the member, which proves that it takes part in the
-   * quorum. Learners answer none.
-   */
+  /** The latency of a linearizable read through the member, which proves that it is part of the quorum. Learners serve no such reads. */
   readonly readMs: number | undefined;
-  /** Raft entries behind the furthest member. */
+  /** The number of raft entries by which it trails the most advanced member. */
   readonly lag: bigint | undefined;
 }
 
 /**
- * An address where a member of another cluster answers (perhaps with the same id), or a member that
- * is not in the list.
+ * An address at which a member of a different cluster responds (possibly with the same cluster ID), or a member that is
+ * not in the member list.
  */
 export interface Stray {
   readonly endpoint: string;
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** Empty when it answers Status only after a login, because it gets none. */
+  /** Empty if it requires authentication for Status, because it receives no credentials. */
   readonly version: string;
-  /** Name or hex id of the member that advertises the address. */
+  /** The name or hex ID of the member that advertises the address. */
   readonly advertisedBy: string | undefined;
-  /** The member was removed from this cluster, but still runs. */
+  /** The member was removed from this cluster, but is still running. */
   readonly removed: boolean;
 }
 
@@ -127,45 +121,45 @@ export interface ClusterView {
   readonly cluster: string;
   readonly clusterId: bigint;
   readonly members: readonly Member[];
-  /** A linearizable read succeeded; or, where no read was tried, a voter knows a leader. */
+  /** Whether a linearizable read succeeded or, if none was attempted, a voter reports a leader. */
   readonly quorum: boolean;
   readonly voters: number;
-  /** Undefined when no voter knows one. */
+  /** Undefined if no voter reports a leader. */
   readonly leader: bigint | undefined;
   /**
-   * `quorum`: a majority confirmed the list. `memory`: one member remembers it, perhaps from before
-   * it lost touch. Undefined: no member sent the list, so `members` has only those that answer.
+   * `quorum`: a majority confirmed the list. `memory`: it is one member's local copy, which may be stale. Undefined: no
+   * member returned the list, so `members` contains only those that responded.
    */
   readonly listed: 'quorum' | 'memory' | undefined;
   readonly alarms: readonly Alarm[];
   readonly strays: readonly Stray[];
-  /** Configured endpoints that do not answer, and that no listed member advertises. */
+  /** Configured endpoints that do not respond, and that no listed member advertises. */
   readonly silent: readonly { readonly endpoint: string; readonly error: MemberError }[];
-  /** Other remarks for people, for example addresses that were not asked. */
+  /** Additional notes for the operator, for example about addresses that were skipped. */
   readonly notes: readonly string[];
 }
 
 export interface Candidate {
   readonly status: MemberStatus;
-  /** Its drawbacks, for the manifest; empty = exactly the preferred member. */
+  /** The drawbacks of this member, for the manifest. Empty if it is the preferred member and has none. */
   readonly secondRate: readonly string[];
   /** Why its data may be wrong, for example CORRUPT. The backup is kept, and marked as suspect. */
   readonly suspect?: string | undefined;
 }
 
 export interface MemberHash {
-  /** Of the member that answered: behind a load balancer it may be another one. */
+  /** These IDs identify the member that responded. Behind a load balancer it may not be the intended member. */
   readonly clusterId: bigint;
   readonly memberId: bigint;
   /** CRC32C of the records at the revision. */
   readonly hash: number;
-  /** -1n when the member never compacted. A remembered answer may have an older one. */
+  /** -1n if the member has never compacted. A cached hash may have an older compact revision. */
   readonly compactRevision: bigint;
-  /** The newest applied revision of the member. */
+  /** The member's latest applied revision. */
   readonly currentRevision: bigint;
-  /** The revision of the hash, since 3.6. If it is not the requested one, the answer is a remembered one. */
+  /** The revision of the hash, since 3.6. If it differs from the requested revision, the hash is a cached one. */
   readonly hashRevision: bigint | undefined;
-  /** Round trip of the call, in which the member applied no writes. */
+  /** The round-trip time of the call, during which the member applied no writes. */
   readonly tookMs: number;
 }
 
@@ -180,7 +174,7 @@ export interface SnapshotMessage {
 
 export interface NewMember {
   readonly name: string;
-  /** Sorted by their bytes, as etcd does for the id. */
+  /** Sorted bytewise, as etcd sorts them to derive the ID. */
   readonly peerUrls: readonly string[];
   readonly id: bigint;
 }

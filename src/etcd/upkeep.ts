@@ -1,7 +1,6 @@
 /**
- * The calls of maintenance that any member may answer. Compact goes only to a member that has just
- * proved that it takes part in the quorum, and is never repeated; the other calls go on to the next
- * endpoint after an unclear failure.
+ * The maintenance calls that any member can serve. Compact is sent only to a member that has just proved that it is
+ * part of the quorum, and is never retried. The other calls fail over to the next endpoint after an ambiguous failure.
  */
 import { asError, WardenError } from '../errors.ts';
 import { abortable, keysDenied } from './call-errors.ts';
@@ -13,7 +12,7 @@ import { RANGE_PAGE } from './range-page.ts';
 import { readKey, writeKey } from './single-key.ts';
 import type { ClusterAccess } from './types.ts';
 
-/** Milliseconds for a read at one member: a frozen member must not delay the others. */
+/** The timeout for a read at one member. A blocked member must not delay the others. */
 const READ_MS = 2_000;
 
 const SAYS_LITTLE = new Set<WardenError['code']>(['unreachable', 'learner', 'cluster-ids-disagree']);
@@ -21,14 +20,14 @@ const SAYS_LITTLE = new Set<WardenError['code']>(['unreachable', 'learner', 'clu
 export type Upkeep = ReturnType<typeof openUpkeep>;
 
 /**
- * Sends nothing yet.
- * @param options.clusterId default: the cluster of most endpoints
- * @param options.keyPrefix where a user without the root role may read
- * @throws WardenError `config-invalid` when an endpoint cannot be used
+ * Sends no request yet.
+ * @param options.clusterId defaults to the cluster of the majority of endpoints
+ * @param options.keyPrefix a prefix that a user without the root role may read
+ * @throws WardenError `config-invalid` if an endpoint cannot be used
  */
 export function openUpkeep(access: ClusterAccess, options: { readonly clusterId?: bigint; readonly keyPrefix?: string } = {}) {
   const client = new CoordinationClient(access, { clusterId: options.clusterId });
-  /** Never written, so a watch on this key has no events. */
+  /** This key is never written, so a watch on it has no events. */
   const unwritten = Buffer.from(`${(options.keyPrefix ?? '/etcd-warden').replace(/\/+$/, '')}/compacted`);
 
   async function onKey<T>(
@@ -47,10 +46,7 @@ export function openUpkeep(access: ClusterAccess, options: { readonly clusterId?
   }
 
   return {
-    /**
-     * As {@link MemberClient.compact}, at any member. To wait for another member, compact the same
-     * revision there.
-     */
+    /** Like {@link MemberClient.compact}, at any member. To wait for another member, compact the same revision there. */
     async compact(revision: bigint, limits: Parameters<MemberClient['compact']>[1]): Promise<'compacted' | 'already'> {
       const member = await quorate(access, client, limits.signal);
       try {
@@ -59,10 +55,10 @@ export function openUpkeep(access: ClusterAccess, options: { readonly clusterId?
         member.close();
       }
     },
-    /** 0n = nothing was compacted, undefined = unknown. @throws WardenError `interrupted` */
+    /** Returns 0n if nothing was compacted, or undefined if the revision is unknown. @throws WardenError `interrupted` */
     async compactRevision(signal?: AbortSignal): Promise<bigint | undefined> {
       try {
-        return await client.run('asking for the compact revision', signal, (attempt) => compactRevision(attempt, unwritten), {
+        return await client.run('reading the compact revision', signal, (attempt) => compactRevision(attempt, unwritten), {
           timeoutMs: READ_MS,
         });
       } catch (error) {
@@ -90,10 +86,7 @@ export function openUpkeep(access: ClusterAccess, options: { readonly clusterId?
   };
 }
 
-/**
- * The first member that answers a linearizable read: a call of several minutes must not go to a
- * member that hangs.
- */
+/** Returns the first member that serves a linearizable read. A call that takes minutes must not go to a hung member. */
 async function quorate(access: ClusterAccess, client: CoordinationClient, signal: AbortSignal | undefined): Promise<MemberClient> {
   const members = credentialsOf(access).endpoints.map(({ url }) => new MemberClient(access, url));
   const stop = new AbortController();
@@ -102,7 +95,7 @@ async function quorate(access: ClusterAccess, client: CoordinationClient, signal
   try {
     const tries = members.map(async (member) => {
       try {
-        // A member that is a cluster of its own would answer first.
+        // A member that has become its own cluster would respond first.
         await client.admit(member.endpoint, stop.signal);
         await member.linearizableRead(stop.signal);
         return member;
@@ -111,7 +104,7 @@ async function quorate(access: ClusterAccess, client: CoordinationClient, signal
         throw error;
       }
     });
-    first = await abortable(Promise.any(tries), signal, 'looking for a member that answers');
+    first = await abortable(Promise.any(tries), signal, 'searching for a member that responds');
     return first;
   } catch (error) {
     if (error instanceof WardenError) throw error;
@@ -123,10 +116,10 @@ async function quorate(access: ClusterAccess, client: CoordinationClient, signal
 }
 
 /**
- * Only a watch tells the compact revision to users without the root role: etcd cancels a watch that
- * begins before it, and names it. A watch that begins later gets no answer, so first a read at
- * revision 1 shows whether anything was compacted. This read is linearizable, because the member
- * answers the watch from what it has applied.
+ * Only a watch reveals the compact revision to users without the root role: etcd cancels a watch that starts before it,
+ * and reports the revision. A watch that starts later gets no such response, so a read at revision 1 first checks
+ * whether anything was compacted. That read is linearizable, because the member serves the watch from its applied
+ * state.
  */
 async function compactRevision({ call, converse }: Attempt, key: Buffer): Promise<bigint> {
   try {

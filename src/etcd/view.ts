@@ -1,12 +1,12 @@
 import { hex } from './ids.ts';
 import type { ClusterView, ListedMember, MemberError, MemberStatus, Stray } from './types.ts';
 
-/** The machine refuses connections, so no etcd runs. A frozen one accepts them or swallows them. */
+/** The host refuses connections, so etcd is not running. A hung etcd accepts or drops them. */
 export function isStopped(error: MemberError | undefined): boolean {
   return error?.connection === 'refused';
 }
 
-/** The time limit for connections has passed. */
+/** Whether the dial timeout expired. */
 export function isLateConnection(error: MemberError): boolean {
   return error.connection === 'dial-timeout';
 }
@@ -15,15 +15,15 @@ export interface Absent {
   readonly endpoint: string;
   readonly name: string | undefined;
   readonly error: string;
-  /** Another etcd answers there. */
+  /** Set if a foreign member responds at the endpoint. */
   readonly stray?: Stray;
 }
 
-/** Without members that cannot be asked from here, because most of those are well. */
+/** Omits members that cannot be queried from this host, because those are usually healthy. */
 export function absentOf({ clusterId, members, silent, strays }: ClusterView): Absent[] {
   return [
     ...members.flatMap(({ reachable, askedAt, name, error }) =>
-      reachable || askedAt === undefined ? [] : [{ endpoint: askedAt, name: name || undefined, error: error?.message ?? 'no answer' }],
+      reachable || askedAt === undefined ? [] : [{ endpoint: askedAt, name: name || undefined, error: error?.message ?? 'no response' }],
     ),
     ...silent.map(({ endpoint, error }) => ({ endpoint, name: undefined, error: error.message })),
     ...strays.map((stray) => ({ endpoint: stray.endpoint, name: stray.advertisedBy, error: strayText(stray, clusterId), stray })),
@@ -31,18 +31,18 @@ export function absentOf({ clusterId, members, silent, strays }: ClusterView): A
 }
 
 function strayText({ clusterId, memberId, removed }: Stray, own: bigint): string {
-  if (removed) return `member ${hex(memberId)} answers there, but is not in the member list`;
+  if (removed) return `member ${hex(memberId)} responds there, but is not in the member list`;
   return clusterId === own
-    ? 'another etcd with the same cluster id answers there'
-    : `a member of another cluster answers there (${hex(clusterId)}, not ${hex(own)})`;
+    ? 'a separate cluster with the same cluster ID responds there'
+    : `a member of a different cluster responds there (${hex(clusterId)}, not ${hex(own)})`;
 }
 
-/** Everything that people should know, except the members that answer. */
+/** Returns the notes for the operator: absent members, stray endpoints and the notes of the probe. */
 export function remarksOf(view: ClusterView): string[] {
   const absent = absentOf(view).map(({ endpoint, name, error, stray }) =>
     stray === undefined
-      ? `${name ?? endpoint} does not answer: ${error}`
-      : `ignoring ${endpoint}${name === undefined ? '' : `, which ${name} advertises`}: ${error}`,
+      ? `${name ?? endpoint} does not respond: ${error}`
+      : `ignoring ${endpoint}${name === undefined ? '' : `, advertised by ${name}`}: ${error}`,
   );
   return [...absent, ...view.notes];
 }
@@ -51,12 +51,12 @@ export function statusesOf({ members }: Pick<ClusterView, 'members'>): MemberSta
   return members.flatMap(({ status }) => status ?? []);
 }
 
-/** The name, or the id of a member that has none yet. */
+/** Returns the member's name, or its ID if it has no name yet. */
 export function labelOf({ id, name }: Pick<ListedMember, 'id' | 'name'>): string {
   return name || hex(id);
 }
 
-/** The name of a member that is written in another letter case. More tolerance would confuse m1 and m2. */
+/** Finds a member name that differs only in letter case. Fuzzier matching would confuse m1 and m2. */
 export function nameInOtherCase(members: readonly Pick<ListedMember, 'name'>[], given: string): string | undefined {
   return members.find(({ name }) => name !== '' && name.toLowerCase() === given.toLowerCase())?.name;
 }

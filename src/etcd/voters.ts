@@ -1,25 +1,25 @@
-/** Facts about members that all parts share: who votes, who is healthy, who is behind, and who can lead next. Pure. */
+/** Shared rules about members: which vote, which are healthy, which lag, and which can become the next leader. Pure. */
 import type { ClusterView, Member } from './types.ts';
 
 /**
- * Raft entries that a member may be behind. Members answer at slightly different times, so a busy cluster shows some
- * hundred without any lag. At 5000, etcd itself answers "too many requests" (v3_server.go,
- * maxGapBetweenApplyAndCommitIndex). For a promotion it asks for 90 % of the leader's log, which is little on a new log and
- * much on a long one.
+ * The number of raft entries by which a member may lag. Members respond at slightly different times, so a busy cluster
+ * shows a few hundred without any real lag. At 5000, etcd itself returns "too many requests" (v3_server.go,
+ * maxGapBetweenApplyAndCommitIndex). For a promotion, etcd requires 90 % of the leader's log, which allows little lag
+ * on a new log and a lot on a long one.
  */
 export const MAX_LAG = 1_000n;
 
-/** etcd's default election timeout. A voter that answers more slowly would be a bad leader. */
+/** etcd's default election timeout. A voter that responds more slowly would be a poor leader. */
 export const SLOW_READ_MS = 1_000;
 
 export function majority(voters: number): number {
   return Math.floor(voters / 2) + 1;
 }
 
-/** For example `2 of 3 voters answer, 2 are needed`. */
+/** For example `2 of 3 voters respond, 2 are needed`. */
 export function countText(healthy: number, voters: number): string {
   const needed = majority(voters);
-  return `${healthy} of ${voters} ${voters === 1 ? 'voter answers' : 'voters answer'}, ${needed} ${needed === 1 ? 'is' : 'are'} needed`;
+  return `${healthy} of ${voters} ${voters === 1 ? 'voter responds' : 'voters respond'}, ${needed} ${needed === 1 ? 'is' : 'are'} needed`;
 }
 
 export function votersOf({ members }: Pick<ClusterView, 'members'>): Member[] {
@@ -30,10 +30,7 @@ export function healthyOf(view: Pick<ClusterView, 'members'>): Member[] {
   return votersOf(view).filter(isHealthy);
 }
 
-/**
- * A healthy voter answers linearizable reads. Learners answer none, so a learner is healthy if it
- * knows a leader.
- */
+/** A healthy voter serves linearizable reads. Learners serve none, so a learner is healthy if it has a leader. */
 export function isHealthy({ learner, readMs, status }: Member): boolean {
   return learner ? status !== undefined && status.leader !== 0n : readMs !== undefined;
 }
@@ -44,13 +41,13 @@ export function hasMajority(members: readonly Member[]): boolean {
 
 interface Heir {
   readonly readMs: number | undefined;
-  /** Raft entries that it lacks. A voter that lags would first have to catch up. */
+  /** The number of raft entries that the voter lacks. A lagging voter would first have to catch up. */
   readonly lag: bigint;
-  /** It needs a defragmentation or another pause itself. */
+  /** Whether the voter is itself due for a defragmentation or another pause. */
   readonly due?: boolean;
 }
 
-/** Who can lead next: a voter that answers reads, needs no pause itself, and lacks the fewest entries. */
+/** Picks the next leader: a voter that serves reads, needs no pause itself, and lags the least. */
 export function successorAmong<T>(voters: readonly T[], heirOf: (voter: T) => Heir): T | undefined {
   return voters
     .map((voter) => ({ voter, ...heirOf(voter) }))

@@ -1,4 +1,4 @@
-/** The Watch call for all keys, on a connection of its own, so that no other call waits behind a burst of changes. */
+/** The Watch call for all keys. It uses a dedicated connection, so that no other call waits behind a burst of changes. */
 import { status as Code } from '@grpc/grpc-js';
 import type { Endpoint } from './endpoint.ts';
 import { callStream, failure, type StreamLimits } from './http2-call.ts';
@@ -7,18 +7,18 @@ import { createWatchParser, progressRequest, type WatchAnswer, watchRequest } fr
 
 export const WATCH_METHOD = 'Watch/Watch';
 
-/** At 5 000 writes a second, each read brings a hundred of them. */
+/** At 5 000 writes per second, this delay batches a hundred writes into each read. */
 const REST_MS = 20;
 
 export interface WatchSink {
-  /** The events are valid until it returns. */
+  /** The events are valid only until the call returns. */
   answer(answer: WatchAnswer): void;
   /** Called once, when the stream has ended for any reason but `close`. */
   ended(error: Error): void;
 }
 
 export interface WatchCall {
-  /** Stops reading; the member keeps later events. */
+  /** Stops reading. The member retains later events. */
   pause(): void;
   resume(): void;
   requestProgress(): void;
@@ -35,7 +35,7 @@ export function callWatch(endpoint: Endpoint, tls: TlsMaterial, startRevision: b
     restMs: REST_MS,
     // Without a leader, the member would keep the stream open and send nothing.
     headers: { hasleader: 'true' },
-    // One turn can have answers after the one that made the caller close.
+    // A turn can contain more responses after the one that made the caller close.
     parser: createWatchParser((answer) => {
       if (!closed) sink.answer(answer);
     }),

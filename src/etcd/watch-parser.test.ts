@@ -16,7 +16,7 @@ function event(revision: bigint): Field {
   return [11, encode([2, encode([1, `key-${revision}`], [3, revision])])];
 }
 
-/** What the parser gives for each turn. */
+/** Returns the parser's output for these turns. */
 function parse(...turns: (readonly Buffer[])[]) {
   const answers: WatchAnswer[] = [];
   const parser = createWatchParser((taken) =>
@@ -37,14 +37,14 @@ function parse(...turns: (readonly Buffer[])[]) {
   ]);
 }
 
-test('the writes of one turn come as one answer, with the newest revision', () => {
+test('the writes of one turn are merged into one response with the latest revision', () => {
   expect(parse([answer(5n, event(5n)), answer(6n, event(6n)), answer(7n, event(7n))], [answer(8n, event(8n))])).toEqual([
     [7, 'key-5 key-6 key-7'],
     [8, 'key-8'],
   ]);
 });
 
-test('fragments, signs of life and the end of a watch stay answers of their own, in their order', () => {
+test('fragments, progress notifications and cancellations remain separate responses, in order', () => {
   const fragment: Field = [7, 1n];
   expect(
     parse([
@@ -65,7 +65,7 @@ test('fragments, signs of life and the end of a watch stay answers of their own,
   ]);
 });
 
-test.each([1, 3, 20])('an answer that arrives in pieces of %i bytes, in as many turns, is whole', (length) => {
+test.each([1, 3, 20])('a response that arrives in pieces of %i bytes, one per turn, is reassembled', (length) => {
   const bytes = Buffer.concat([answer(5n, event(5n)), answer(6n, event(6n))]);
   const pieces = Array.from({ length: Math.ceil(bytes.length / length) }, (_, i) => [bytes.subarray(i * length, (i + 1) * length)]);
   expect(parse(...pieces)).toEqual([
@@ -74,14 +74,14 @@ test.each([1, 3, 20])('an answer that arrives in pieces of %i bytes, in as many 
   ]);
 });
 
-test('a message that is longer than etcd can send ends the stream, before any of it is collected', () => {
+test('a message longer than etcd can send fails the stream before any of it is buffered', () => {
   const announce = (length: number): Buffer => {
     const prefix = Buffer.alloc(5);
     prefix.writeUInt32BE(length, 1);
     return prefix;
   };
   expect(() => parse([announce(2 ** 32 - 1)])).toThrow('a message of 4294967295 bytes, but etcd sends at most 536870912');
-  // In pieces, and behind a whole answer.
+  // The same holds for a split prefix, and after a complete response.
   expect(() => parse([announce(2 ** 32 - 1).subarray(0, 2), announce(2 ** 32 - 1).subarray(2)])).toThrow(RangeError);
   expect(() => parse([Buffer.concat([answer(5n, event(5n)), announce(LONGEST_ANSWER + 1)])])).toThrow(RangeError);
   expect(parse([announce(LONGEST_ANSWER)])).toEqual([]);

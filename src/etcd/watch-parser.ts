@@ -1,6 +1,6 @@
 /**
- * Reads the answers of a watch (etcdserverpb.WatchResponse) from an HTTP/2 stream. A generic decoder
- * would copy each value several times; here events are views of what has arrived.
+ * Parses watch responses (etcdserverpb.WatchResponse) from an HTTP/2 stream. A generic decoder would copy each value
+ * several times; here, events are views of the received bytes.
  */
 import {
   BYTES,
@@ -18,14 +18,14 @@ import {
 
 export interface WatchEvent {
   readonly deleted: boolean;
-  /** The KeyValue as etcd encodes it. Of a deletion it has only key and mod_revision. */
+  /** The KeyValue as etcd encodes it. For a deletion it has only key and mod_revision. */
   readonly record: Buffer;
 }
 
 export interface WatchAnswer {
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** The newest revision of the member. While older events are still to come, it is ahead of them. */
+  /** The member's latest revision. It is ahead of the events while the watch is catching up. */
   readonly revision: bigint;
   readonly raftTerm: bigint;
   readonly created: boolean;
@@ -33,16 +33,15 @@ export interface WatchAnswer {
   /** Set if the watch was canceled because its next revision is compacted; otherwise 0n. */
   readonly compactRevision: bigint;
   readonly cancelReason: string;
-  /** More events of the same answer follow. */
+  /** More events of the same response follow. */
   readonly fragment: boolean;
   readonly events: readonly WatchEvent[];
 }
 
 const FRAME = 5;
 /**
- * An answer with fragments is at most one event, or a little more than `--max-request-bytes`. That option
- * has no upper limit, but no member takes a raft message above 512 MiB (rafthttp/msg_codec.go), and each
- * event was one.
+ * A fragmented response is at most one event, or slightly more than `--max-request-bytes`. That flag has no upper
+ * limit, but no member accepts a raft message above 512 MiB (rafthttp/msg_codec.go), and each event was such a message.
  */
 export const LONGEST_ANSWER = 512 * 2 ** 20;
 
@@ -54,9 +53,10 @@ export interface WatchParser {
 }
 
 /**
- * Answers of one turn that only bring events become one answer: each write of a busy cluster has its own.
- * @param take gets one answer after the other. Its events are valid until it returns.
- * @throws WardenError `not-etcd` for bytes that are no answer of a watch, RangeError for a message that etcd cannot send
+ * Merges the responses of one turn that contain only events, because a busy cluster sends one response per write.
+ * @param take receives the responses in order. The events are valid only until it returns.
+ * @throws WardenError `not-etcd` for bytes that are not a watch response, RangeError for a message that etcd cannot
+ *   send
  */
 export function createWatchParser(take: (answer: WatchAnswer) => void): WatchParser {
   const parts: Buffer[] = [];
@@ -94,7 +94,7 @@ export function createWatchParser(take: (answer: WatchAnswer) => void): WatchPar
       for (;;) {
         needed = FRAME;
         if (bytes.length - at < FRAME) break;
-        if (bytes[at] !== 0) throw new RangeError('a compressed message, although none was asked for');
+        if (bytes[at] !== 0) throw new RangeError('a compressed message, although compression was not requested');
         const length = bytes.readUInt32BE(at + 1);
         if (length > LONGEST_ANSWER) throw new RangeError(`a message of ${length} bytes, but etcd sends at most ${LONGEST_ANSWER}`);
         needed = FRAME + length;
@@ -121,9 +121,9 @@ function isPlain({ created, canceled, fragment, events }: WatchAnswer): boolean 
 
 const NOTHING = { clusterId: 0n, memberId: 0n, revision: 0n, raftTerm: 0n };
 
-/** One message, without the frame around it. */
+/** Parses one message without its gRPC prefix. */
 export function parseAnswer(bytes: Buffer): Parsed {
-  const cursor: Cursor = { bytes, at: 0, what: 'an answer of a watch' };
+  const cursor: Cursor = { bytes, at: 0, what: 'a watch response' };
   const events: WatchEvent[] = [];
   let header = NOTHING;
   let [created, canceled, fragment] = [false, false, false];
@@ -151,7 +151,7 @@ function readFlag(cursor: Cursor, tag: number): boolean {
 }
 
 export function parseHeader(bytes: Buffer): typeof NOTHING {
-  const cursor: Cursor = { bytes, at: 0, what: 'the header of an answer' };
+  const cursor: Cursor = { bytes, at: 0, what: 'a response header' };
   const header = { ...NOTHING };
   while (cursor.at < bytes.length) {
     const tag = readTag(cursor);
@@ -166,7 +166,7 @@ export function parseHeader(bytes: Buffer): typeof NOTHING {
 }
 
 function parseEvent(bytes: Buffer): WatchEvent {
-  const cursor: Cursor = { bytes, at: 0, what: 'an event of a watch' };
+  const cursor: Cursor = { bytes, at: 0, what: 'a watch event' };
   let deleted = false;
   let record: Buffer = NO_RECORD;
   while (cursor.at < bytes.length) {
@@ -180,14 +180,14 @@ function parseEvent(bytes: Buffer): WatchEvent {
 
 const NO_RECORD = Buffer.alloc(0);
 
-/** A request to watch all keys. Fragments keep a large answer from arriving as one message. */
+/** Encodes a request to watch all keys. Fragmentation keeps a large response from arriving as one message. */
 export function watchRequest(startRevision: bigint): Buffer {
   // WatchCreateRequest { key 1, range_end 2, start_revision 3, progress_notify 4, fragment 8 }; a range from 0 to 0 means all keys.
   const create = Buffer.from([0x0a, 1, 0, 0x12, 1, 0, 0x18, ...varintBytes(startRevision), 0x20, 1, 0x40, 1]);
   return message(Buffer.from([0x0a, create.length, ...create]));
 }
 
-/** Asks for an answer without events, which comes when all earlier events have been sent. */
+/** Encodes a progress request. Its response has no events, and arrives after all earlier events. */
 export function progressRequest(): Buffer {
   return message(Buffer.from([0x1a, 0]));
 }

@@ -6,7 +6,7 @@ import { clusterConfig } from '../../test/support/daemon-fakes.ts';
 import { accessOf } from './access.ts';
 import { watchMember } from './watch.ts';
 
-test('an answer without the id of a cluster comes from a proxy, and is no other history', async () => {
+test('a response without a cluster ID is attributed to a proxy, not to a different history', async () => {
   const server = createServer();
   server.on('stream', (stream) => {
     stream.on('error', () => undefined);

@@ -1,4 +1,4 @@
-/** Follows all changes of the keys through one member, until the stream ends. It never reconnects: the caller knows from where to go on. */
+/** Watches all keys through one member until the stream ends. It never reconnects, because only the caller knows where to resume. */
 import { WardenError } from '../errors.ts';
 import { explainCall, interruption } from './call-errors.ts';
 import { credentialsOf } from './credentials.ts';
@@ -6,30 +6,31 @@ import type { ClusterAccess } from './types.ts';
 import { callWatch, WATCH_METHOD } from './watch-call.ts';
 import type { WatchAnswer } from './watch-parser.ts';
 
-/** How long the last changes may take after the signal. */
+/** How long the remaining changes may take to arrive after the abort. */
 const LAST_MS = 1_000;
 
 export interface WatchOptions {
   readonly endpoint: string;
   /** The first revision to send. */
   readonly from: bigint;
-  /** The changes that the member has until then still come. */
+  /** The changes that the member has at the time of the abort are still delivered. */
   readonly signal: AbortSignal;
   /**
-   * Its events are valid until it returns. While a promise is pending, the stream is paused; answers
-   * that have arrived already are still given.
+   * The events are valid only until the callback returns. While a returned promise is pending, the stream is paused,
+   * but responses that have already arrived are still delivered.
    * @returns `stop` to end the watch
    */
   readonly onAnswer: (answer: WatchAnswer) => void | 'stop' | Promise<void>;
-  /** How often to ask for an answer without events, which shows that the stream still works, ms. */
+  /** The interval between progress requests, which show that the stream is still alive. */
   readonly askEveryMs: number;
-  /** Addresses that the members advertise, for an error. */
+  /** The addresses that the members advertise, for error hints. */
   readonly members?: readonly string[];
 }
 
 /**
- * Resolves when `onAnswer` wants to stop.
- * @throws WardenError why the stream ended: `unreachable`, `no-quorum`, `permission-denied`, `interrupted`...
+ * Resolves when `onAnswer` returns `stop`.
+ * @throws WardenError the reason why the stream ended: `unreachable`, `no-quorum`, `permission-denied`, `interrupted`
+ *   and so on
  */
 export async function watchMember(access: ClusterAccess, options: WatchOptions): Promise<void> {
   const { endpoint, from, signal, onAnswer, askEveryMs, members = [] } = options;
@@ -74,7 +75,7 @@ export async function watchMember(access: ClusterAccess, options: WatchOptions):
             },
           );
         }
-        // The answer to the last question comes after all earlier changes.
+        // The response to the final progress request arrives after all earlier changes.
         if (last !== undefined && answer.events.length === 0) interrupt();
       },
       ended: fail,
@@ -84,9 +85,11 @@ export async function watchMember(access: ClusterAccess, options: WatchOptions):
     if (waiting > 0) return;
     if (!heard) {
       call.close();
-      // It does not pass on the questions for a sign of life.
-      const hint = `if a grpc-proxy of etcd answers there, set endpoints to ${addressesOf(members)}`;
-      reject(new WardenError('unreachable', `${address.url} gives no sign of life to a watch within ${2 * askEveryMs} ms`, { hint }));
+      // The gRPC proxy does not forward progress requests.
+      const hint = `if this address is an etcd grpc-proxy, set endpoints to ${addressesOf(members)}`;
+      reject(
+        new WardenError('unreachable', `${address.url} did not respond to a watch progress request within ${2 * askEveryMs} ms`, { hint }),
+      );
       return;
     }
     heard = false;
@@ -111,13 +114,13 @@ export async function watchMember(access: ClusterAccess, options: WatchOptions):
   }
 }
 
-/** `etcd grpc-proxy` makes some answers itself, without the id of the cluster. That is not another history. */
+/** `etcd grpc-proxy` generates some responses itself, without a cluster ID. That does not indicate a different history. */
 function throughProxy(url: string, members: readonly string[]): WardenError {
-  return new WardenError('refused', `${url} is a grpc-proxy of etcd, which does not tell whose changes it sends`, {
+  return new WardenError('refused', `${url} is an etcd grpc-proxy, which does not report which cluster its changes come from`, {
     hint: `set endpoints to ${addressesOf(members)}`,
   });
 }
 
 function addressesOf(members: readonly string[]): string {
-  return members.length === 0 ? 'the addresses of the members' : members.join(',');
+  return members.length === 0 ? 'the member addresses' : members.join(',');
 }

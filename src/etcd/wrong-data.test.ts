@@ -8,12 +8,12 @@ const view = sightOf(members);
 const armed = (memberId: bigint): KnownData['view'] => sightOf(members, { alarms: [{ type: 'CORRUPT', memberId }] });
 const REASON = 'm1 has other data than m3 at revisions 5 and 7';
 
-/** Undefined: the member gives no hash. */
+/** Undefined means that the member returns no hash. */
 function hashes(verdict: HashComparison['verdict'], ...values: (number | undefined)[]): HashComparison {
   const told = values.map((hash, index) => ({
     id: BigInt(index + 1),
     member: `m${index + 1}`,
-    error: hash === undefined ? ({ code: 'timeout', message: 'no answer' } as const) : undefined,
+    error: hash === undefined ? ({ code: 'timeout', message: 'no response' } as const) : undefined,
     ...(hash === undefined ? {} : { hash, compactRevision: 5n }),
   }));
   return { verdict, revision: 9n, members: told, message: `${verdict} at revision 9` };
@@ -25,43 +25,43 @@ const verdict = (known: KnownData) => {
 };
 
 describe('the member with wrong data', () => {
-  test('is the one whose hash differs from that of most voters', () => {
+  test('is the one whose hash differs from the majority of voters', () => {
     expect(verdict({ view, hashes: hashes('differ', 8, 7, 7) })).toEqual(['named', 'm1']);
     expect(verdict({ view, hashes: hashes('differ', 8, 7, 9) })).toEqual(['unknown']);
     expect(verdict({ view, hashes: hashes('differ', 8, 7, undefined) })).toEqual(['unknown']);
   });
 
-  test('is not the one that an alarm names, if the hashes tell another', () => {
+  test('is determined by the hashes, even if an alarm names a different member', () => {
     expect(verdict({ view: armed(2n), hashes: hashes('differ', 8, 7, 7) })).toEqual(['named', 'm1']);
     expect(verdict({ view: armed(2n) })).toEqual(['unknown']);
-    expect(judgeData({ view: armed(2n) }).evidence).toEqual(['CORRUPT is armed for m2']);
-    expect(judgeData({ view: armed(0n) }).evidence).toEqual(['CORRUPT is armed, and names no member']);
+    expect(judgeData({ view: armed(2n) }).evidence).toEqual(['CORRUPT is active for m2']);
+    expect(judgeData({ view: armed(0n) }).evidence).toEqual(['CORRUPT is active without a member ID']);
   });
 
-  test('is told by the last backup that was compared, until it is replaced or the members agree', () => {
+  test('is taken from the last compared backup, until the member is replaced or the members agree', () => {
     const recorded = { members: ['m1'], reason: REASON, wrong: [{ id: '1', name: 'm1' }] };
     expect(verdict({ view, recorded })).toEqual(['named', 'm1']);
     expect(judgeData({ view, recorded }).evidence).toEqual([REASON]);
     expect(verdict({ view, recorded, hashes: hashes('agree', 7, 7, 7) })).toEqual(['equal']);
     const replaced = sightOf([seen(9n, { name: 'm1' }), ...members.slice(1)]);
     expect(verdict({ view: replaced, recorded })).toEqual(['equal']);
-    // Earlier versions recorded only the name, which the new member has too.
+    // A record may have only the name, which the new member has too.
     expect(verdict({ view, recorded: { ...recorded, wrong: [{ name: 'm1' }] } })).toEqual(['unknown']);
     expect(verdict({ view, recorded: { members: ['m1'], reason: REASON } })).toEqual(['unknown']);
   });
 
-  test('is found in the parts of the data, if two members are damaged in different places', () => {
-    const parts = { wrong: [1n, 2n], evidence: ['m1 has other data than most members, first at the key "/a"'] };
+  test('is found by the key comparison if two members are damaged at different keys', () => {
+    const parts = { wrong: [1n, 2n], evidence: ['m1 has different data than the majority, first at key "/a"'] };
     expect(verdict({ view, hashes: { ...hashes('differ', 8, 9, 7), parts } })).toEqual(['named', 'm1', 'm2']);
     expect(judgeData({ view, hashes: { ...hashes('differ', 8, 9, 7), parts } }).evidence[0]).toBe(parts.evidence[0]);
   });
 
-  test('is not named for the hashes of releases that hash wrongly, unless an alarm confirms them', () => {
+  test('is not named from the hashes of releases with a hashing bug, unless an alarm confirms them', () => {
     expect(verdict({ view, hashes: hashes('unclear', 8, 7, 7) })).toEqual(['equal']);
     expect(verdict({ view: armed(0n), hashes: hashes('unclear', 8, 7, 7) })).toEqual(['named', 'm1']);
   });
 
-  test('does not exist without any sign', () => {
+  test('does not exist without any evidence', () => {
     expect(judgeData({ view })).toEqual({ kind: 'equal', wrong: [], evidence: [] });
   });
 });

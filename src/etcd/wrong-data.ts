@@ -1,6 +1,6 @@
 /**
- * Names the members whose data is wrong: most voters are right. Pure. `doctor`, `status` and `member replace`
- * ask only this, so that they never name different members.
+ * Determines which members have wrong data, assuming that the majority of voters is correct. Pure. `doctor`, `status`
+ * and `member replace` all use this module, so that they never report different members.
  */
 import { hex } from './ids.ts';
 import { type HashComparison, outvoted } from './hashes.ts';
@@ -10,20 +10,20 @@ import { labelOf } from './view.ts';
 
 export interface KnownData {
   readonly view: Pick<ClusterView, 'members' | 'alarms' | 'listed'>;
-  /** Undefined if the members were not compared now. */
+  /** Undefined if the members were not compared in this run. */
   readonly hashes?: HashComparison | undefined;
   readonly recorded?: RecordedDifference | undefined;
 }
 
 /**
- * `equal`: nothing tells of a difference, or all voters have the same data again. `named`: these members are
- * wrong. `unknown`: members differ, or etcd says so, and nothing tells which one is right.
+ * `equal`: there is no sign of a difference, or all voters have the same data again. `named`: the listed members have
+ * wrong data. `unknown`: members differ, or etcd reports that they do, but it is unknown which is correct.
  */
 export interface DataVerdict {
   readonly kind: 'equal' | 'named' | 'unknown';
-  /** Only with `named`. */
+  /** Empty unless the kind is `named`. */
   readonly wrong: readonly Member[];
-  /** Sentences, the most telling first. */
+  /** The evidence as sentences, most informative first. */
   readonly evidence: readonly string[];
 }
 
@@ -34,7 +34,7 @@ export function judgeData({ view, hashes, ...known }: KnownData): DataVerdict {
   const is = (kind: DataVerdict['kind'], wrong: readonly Member[] = []): DataVerdict => ({ kind, wrong, evidence });
   if (hashes?.verdict === 'agree') return is('equal');
   const differ = hashes?.verdict === 'differ';
-  // Some releases hash wrongly. Then a difference counts only together with the alarm.
+  // Some releases have a hashing bug. A mismatch then counts only together with the alarm.
   const compared = differ || alarm !== undefined ? (outvoted(hashes?.members ?? []) ?? hashes?.parts?.wrong ?? []) : [];
   if (compared.length > 0)
     return is(
@@ -43,7 +43,7 @@ export function judgeData({ view, hashes, ...known }: KnownData): DataVerdict {
     );
   if (differ) return is('unknown');
   const ids = recorded?.wrong?.map(({ id }) => id);
-  // Earlier versions recorded only names, and a member that was replaced since has the same one.
+  // A record may have only names, and a replacement member has the same name.
   if (ids === undefined || ids.includes(undefined)) return is(recorded === undefined && alarm === undefined ? 'equal' : 'unknown');
   return is(
     'named',
@@ -55,5 +55,5 @@ function alarmText({ alarms, members }: KnownData['view']): string | undefined {
   const accused = alarms.filter(({ type }) => type === 'CORRUPT').map(({ memberId }) => memberId);
   if (accused.length === 0) return undefined;
   const names = accused.flatMap((id) => (id === 0n ? [] : [labelOf(members.find((one) => one.id === id) ?? { id, name: '' })]));
-  return names.length === 0 ? 'CORRUPT is armed, and names no member' : `CORRUPT is armed for ${names.join(', ')}`;
+  return names.length === 0 ? 'CORRUPT is active without a member ID' : `CORRUPT is active for ${names.join(', ')}`;
 }

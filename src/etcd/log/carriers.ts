@@ -1,6 +1,6 @@
 /**
- * Takes etcd's line out of what carries it: the journal, a container runtime, Docker, kubectl or syslog. Carriers add a time,
- * and often the name of the machine or pod.
+ * Extracts an etcd log line from its envelope: the journal, a container runtime, Docker, kubectl or syslog. An envelope
+ * adds a timestamp, and often the host or pod name.
  */
 import { jsonField, timeOf } from './values.ts';
 
@@ -9,7 +9,7 @@ export interface Carried {
   readonly timeMs: number | undefined;
   /** The host or pod. Empty if unknown. */
   readonly origin: string;
-  /** The program that the journal or syslog names, without its path. */
+  /** The executable name that the journal or syslog reports, without its path. */
   readonly program: string;
 }
 
@@ -26,7 +26,7 @@ const JOURNAL = new RegExp(
 );
 const MONTHS = 'JanFebMarAprMayJunJulAugSepOctNovDec';
 
-/** Texts of `journalctl -o json` and of log collectors, in which etcd's line is a field. */
+/** The fields that contain the etcd line in `journalctl -o json` and in the output of log collectors. */
 const FIELDS = ['log', 'MESSAGE', 'message'];
 
 export function unwrap(line: string, nowMs: number): Carried {
@@ -39,7 +39,7 @@ export function unwrap(line: string, nowMs: number): Carried {
   let text = line;
   let timeMs: number | undefined;
   let origin = '';
-  // kubectl can give both a prefix and a time.
+  // kubectl can add both a prefix and a timestamp.
   const pod = POD.exec(text);
   if (pod !== null) {
     origin = pod[1]!;
@@ -78,13 +78,13 @@ function fromJson(line: string, text: string, nowMs: number): Carried {
   };
 }
 
-/** The latest year in which that day is not in the future. */
+/** Assumes the latest year in which that day is not in the future. */
 function timeWithoutYear(month: string, day: string, clock: string, nowMs: number): number | undefined {
   const index = MONTHS.indexOf(month) / 3;
   const [hours = 0, minutes = 0, seconds = 0] = clock.split(':').map(Number);
   const year = new Date(nowMs).getUTCFullYear();
   const inYear = (which: number): number => Date.UTC(which, index, Number(day), hours, minutes, 0, Math.floor(seconds * 1000));
-  // The machine's clock can be in a zone that is ahead.
+  // The host may be in a time zone that is ahead of UTC.
   const time = inYear(year) > nowMs + 86_400_000 ? inYear(year - 1) : inYear(year);
   return Number.isInteger(index) && index >= 0 ? time : undefined;
 }

@@ -1,42 +1,42 @@
 /**
- * Reads one line of etcd's log: zap as JSON or for a console, and the text of etcd 3.4 (capnslog, and raft's own format). A line
- * that was cut still gives what it has. Only what is asked for is parsed, because most lines are dropped after a look at
- * their message.
+ * Parses one line of the etcd log: zap in JSON or console format, or the text of etcd 3.4 (capnslog, and raft's own
+ * format). A truncated line still yields the fields that it has. Fields are parsed lazily, because most lines are
+ * dropped based on their message alone.
  */
 import { type Carried, unwrap } from './carriers.ts';
 import { jsonField, timeOf, utf8 } from './values.ts';
 
 export interface Entry {
-  /** Without level and package. */
+  /** The message without level and package. */
   readonly message: string;
-  /** Of the message. Empty if etcd has no such field. */
+  /** Returns a structured field of the entry, or an empty string if there is none. */
   field(name: string): string;
-  /** Ms since 1970. Undefined if neither etcd nor the carrier of the log wrote a time. */
+  /** Epoch milliseconds. Undefined if neither etcd nor the envelope has a timestamp. */
   readonly timeMs: number | undefined;
-  /** The host or pod whose log it is, if the carrier tells. */
+  /** The host or pod that wrote the log, if the envelope names it. */
   readonly origin: string;
-  /** From zap: its messages never change, and values are in fields. */
+  /** Whether the entry comes from zap, whose messages are constant and whose values are in fields. */
   readonly structured: boolean;
-  /** An error, or the end of the process. */
+  /** Whether the level is error or worse, or the process is exiting. */
   readonly severe: boolean;
-  /** The line is surely from etcd, not from another program that uses the same library. */
+  /** Whether the line is certainly from etcd, and not from another process that uses the same logging library. */
   readonly etcd: boolean;
 }
 
 const ZAP = '{"level":"';
-/** Folders of etcd's source that log. */
+/** The directories in etcd's source tree that log. */
 const CALLER =
   /^(?:adapters|api|apply|auth|backend|bbolt@v[\d.]+|cindex|config|embed|etcdhttp|etcdmain|etcdserver|fileutil|flags|hashkv|interceptor|lease|lessor|logutil|membership|mvcc|netutil|osutil|raft|rafthttp|schema|snap|storage|traceutil|transport|txn|v2discovery|v2store|v3@v[\d.]+|v3compactor|v3discovery|v3rpc|verify|version|wal|zapgrpc)\/[\w.-]+\.go:\d+$/;
 const CONSOLE = /^(\S+)\t([A-Za-z]+)\t(?:[\w.-]+\t)?([\w@./-]+\.go:\d+)\t([^\t]*)(?:\t(\{.*))?/;
 const CAPNSLOG = /^(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)?) ([TDINWEC]) \| ([a-z][\w/-]*): (.*)$/;
 const RAFT = /^raft(\d{4})\/(\d\d)\/(\d\d) (\d\d:\d\d:\d\d) (?:(DEBUG|INFO|WARN|ERROR|FATAL): )?(.*)$/;
 
-/** What Go prints when it ends the process, without a time, and the first function of its stack that names the database. */
+/** What Go prints, without a timestamp, when a process crashes, and the first stack frame that points to the database. */
 const GO_END = /^(?:panic: |fatal error: |unexpected fault address |\[signal SIG|go\.etcd\.io\/bbolt[.@/])/;
 
 /**
- * @param line latin1, one character a byte
- * @param program the one that wrote the line, if that is known without the line
+ * @param line latin1, one character per byte
+ * @param program the executable that wrote the line, if it is known from elsewhere
  */
 export function parseEntry(line: string, nowMs: number, program = ''): Entry | undefined {
   if (line.startsWith(ZAP)) return zapEntry(line, NOT_CARRIED);
@@ -50,7 +50,7 @@ export function parseEntry(line: string, nowMs: number, program = ''): Entry | u
   );
 }
 
-/** Log collectors and `json.dumps` write the object again, with blanks or in another order. */
+/** Log collectors and `json.dumps` re-serialize the object, with spaces or in a different order. */
 function startOfZap(text: string): number {
   const usual = text.indexOf(ZAP);
   if (usual !== -1 || !text.includes('"msg"')) return usual;
@@ -59,7 +59,7 @@ function startOfZap(text: string): number {
 
 const NOT_CARRIED: Carried = { text: '', timeMs: undefined, origin: '', program: '' };
 
-/** A class, because an object with getters of its own takes ten times as long to make. */
+/** This is a class because creating an object with its own getters takes ten times as long. */
 class ZapEntry implements Entry {
   readonly structured = true;
   readonly message: string;
@@ -108,7 +108,7 @@ function textEntry(text: string, carried: Carried): Entry | undefined {
   const capnslog = CAPNSLOG.exec(text);
   if (capnslog !== null) {
     const [, time = '', level = '', place, message = ''] = capnslog;
-    // The last words of a process that cannot start.
+    // The final message of a process that cannot start.
     const last = level === 'C' && place === 'etcdmain';
     const words = last ? { message: 'failed to start etcd', fields: JSON.stringify({ error: message }) } : { message };
     return entry(carried, { time, severe: level === 'E' || level === 'C', etcd: true, ...words });
@@ -125,7 +125,7 @@ function textEntry(text: string, carried: Carried): Entry | undefined {
     });
   }
   if (GO_END.test(text)) return entry(carried, { time: '', severe: true, message: text, etcd: text.startsWith('go.etcd.io/') });
-  // etcd 3.4 gives its messages to the journal without a time and a package.
+  // etcd 3.4 sends its messages to the journal without a timestamp and package.
   return carried.program === 'etcd' ? entry(carried, { time: '', severe: true, message: text, etcd: true }) : undefined;
 }
 
@@ -133,7 +133,7 @@ function isSevere(level: string): boolean {
   return /^(?:error|dpanic|panic|fatal)/i.test(level);
 }
 
-/** `docker compose logs` and stern write the container or pod before each line. */
+/** `docker compose logs` and stern prefix each line with the container or pod name. */
 function nameBefore(text: string, end: number): string {
   return /^([\w./-]{1,80})(?: [\w.-]+)? *\|? *$/.exec(text.slice(0, end))?.[1] ?? '';
 }

@@ -1,22 +1,22 @@
-/** What etcd's messages mean. The texts are those of etcd 3.4 to 3.7, and of its raft library. */
+/** Maps etcd log messages to events. The texts are those of etcd 3.4 to 3.7 and its raft library. */
 import type { Entry } from './entry.ts';
 import { faultOf, type Fault } from './faults.ts';
 import { goDuration } from './values.ts';
 
-/** `id`s are hex, as in the log. `self` is the member whose log it is, if the line tells. */
+/** IDs are hex, as in the log. `self` is the member that wrote the log, if the line names it. */
 export type LogEvent = { readonly self?: string } &
-  /** `boot`: raft starts, in a new process. */
+  /** `boot`: raft starts in a new process. */
   (
     | { readonly kind: 'boot' | 'serving' | 'stopping' | 'stepped-down' | 'read-index' }
     | ({ readonly kind: 'settings' } & Settings)
     | { readonly kind: 'cluster'; readonly cluster: string }
     | { readonly kind: 'member'; readonly id: string; readonly name: string; readonly urls: readonly string[] }
-    /** This member had no leader for an election timeout, or refused a request because it has none. */
+    /** This member had no leader for an election timeout, or rejected a request because it has none. */
     | { readonly kind: 'campaign' | 'no-leader' }
-    /** The leader told this member to take over. */
+    /** The leader asked this member to take over leadership. */
     | { readonly kind: 'ordered' }
     | { readonly kind: 'transfer'; readonly to: string }
-    /** `pre`: a question before the real vote. A leader that hands over leaves it out. */
+    /** `pre` marks a pre-vote. A leadership transfer skips the pre-vote. */
     | { readonly kind: 'vote'; readonly by: string; readonly pre: boolean; readonly refused: boolean }
     | { readonly kind: 'leader'; readonly from: string; readonly to: string; readonly term: number }
     | { readonly kind: 'late-heartbeat' | 'slow-sync' | 'slow-request'; readonly ms: number }
@@ -27,11 +27,11 @@ export type LogEvent = { readonly self?: string } &
     | { readonly kind: 'fault'; readonly fault: Fault }
   );
 
-/** Members of two clusters called each other. */
+/** Members of two different clusters contacted each other. */
 export interface OtherCluster {
-  /** A member of this cluster at whose address the other one answers. Empty if a stranger called. */
+  /** The member of this cluster at whose address the other cluster responds. Empty if a foreign member was the caller. */
   readonly peer: string;
-  /** Which stranger. Empty if the log does not tell. */
+  /** The foreign member that called. Empty if the log does not name it. */
   readonly caller: string;
   readonly theirs: string;
   readonly ours: string;
@@ -49,7 +49,7 @@ export interface Settings {
 
 type Rule = (entry: Entry) => LogEvent | undefined;
 
-/** Messages of zap, which never change. Values are in fields. */
+/** zap messages are constant, with their values in fields. */
 const EXACT: ReadonlyMap<string, Rule> = new Map(
   Object.entries<Rule>({
     'starting an etcd server': (entry) => ({
@@ -97,7 +97,7 @@ const EXACT: ReadonlyMap<string, Rule> = new Map(
   }),
 );
 
-/** Texts of etcd 3.4. */
+/** The messages of etcd 3.4. */
 const TEXTS: readonly (readonly [RegExp, (match: RegExpExecArray) => LogEvent | undefined])[] = [
   [/^etcd Version: (\S+)/, ([, version = '']) => ({ kind: 'settings', version })],
   [/^name = (.+)/, ([, name = '']) => ({ kind: 'settings', name })],
@@ -135,7 +135,7 @@ const TEXTS: readonly (readonly [RegExp, (match: RegExpExecArray) => LogEvent | 
 
 const RAFT = /^(?:raft\.node: )?([\da-f]{9,16}) (?:\[[^\]]*\] )?(.*)$/;
 const BOOT = /^newRaft ([\da-f]+) \[/;
-/** Of the raft library, which writes the same texts with every logger. */
+/** The messages of the raft library, which are the same with every logger. */
 const RAFT_TEXTS: readonly (readonly [RegExp, (match: RegExpExecArray) => LogEvent])[] = [
   [/^elected leader (\w+) at term (\d+)/, ([, to = '', term]) => ({ kind: 'leader', from: '', to, term: Number(term) })],
   [
@@ -162,7 +162,7 @@ export function eventOf(entry: Entry): LogEvent | undefined {
   }
   const boot = BOOT.exec(message);
   if (boot !== null) return { kind: 'boot', self: boot[1]! };
-  // Of zap's other messages, only errors count.
+  // Among the other zap messages, only errors matter.
   const error = entry.structured ? entry.field('error') : '';
   const fault = error === '' && !entry.severe ? undefined : faultOf(message, error, entry.severe);
   if (fault !== undefined) return { kind: 'fault', fault };
@@ -181,7 +181,7 @@ function cluster(entry: Entry): LogEvent {
   return { kind: 'cluster', cluster: entry.field('cluster-id'), self: entry.field('local-member-id') };
 }
 
-/** @param urls as `["http://a:2380"]` of JSON, or `[http://a:2380 http://b:2380]` of Go */
+/** @param urls a JSON list like `["http://a:2380"]`, or a Go slice like `[http://a:2380 http://b:2380]` */
 function member(id: string, name: string, urls: string): LogEvent {
   return { kind: 'member', id, name, urls: urls.match(/\w+:\/\/[^\s",\]]+/g) ?? [] };
 }

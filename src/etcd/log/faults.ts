@@ -1,4 +1,4 @@
-/** Errors that end etcd's process, and data that it cannot use. `doctor --log` and `member replace` read them from here. */
+/** Recognizes fatal etcd errors and unusable data in the etcd log, for `doctor --log` and `member replace`. */
 
 export const FAULTS = [
   'wal-damaged',
@@ -16,16 +16,16 @@ export type FaultCode = (typeof FAULTS)[number];
 
 export interface Fault {
   readonly code: FaultCode;
-  /** etcd's own words. Empty for a line that only names the part at fault, and follows the words. */
+  /** etcd's error text. Empty for a follow-up line that only names the failing component. */
   readonly text: string;
 }
 
-/** Several lines can report one fault: a general one, and the one with the reason. The first match counts. */
+/** Several lines can report one fault: a general one, and one with the reason. The first match wins. */
 const KNOWN: readonly (readonly [RegExp, FaultCode])[] = [
   [/no space left on device|disk quota exceeded/, 'disk-full'],
   [/input\/output error|read-only file system/, 'disk-errors'],
   [/open \S+: permission denied/, 'start-failed'],
-  // It also confirms that the own data has no entries any more, which a cut WAL leads to.
+  // The member lacks entries that it had acknowledged, which is the result of a truncated WAL.
   [/tocommit\(\d+\) is out of range|state\.commit \d+ is out of range|database file .* does not match with snapshot/, 'entries-lost'],
   [
     /snapshot file doesn't exist|failed to find database snapshot file|failed to recover v3 backend from snapshot|recovering backend from snapshot error/,
@@ -33,7 +33,7 @@ const KNOWN: readonly (readonly [RegExp, FaultCode])[] = [
   ],
   [/database file .* of the backend is missing/, 'snapshot-missing'],
   [/walpb: crc mismatch|WAL.* cannot be repaired|wal error .* cannot be repaired|^(?:.*: )?wal: (?!file already locked)/i, 'wal-damaged'],
-  // bbolt reads its file as memory. Pages that the file does not have give a bad address.
+  // bbolt memory-maps its file. Accessing a page beyond the end of the file causes a fault.
   [/unexpected fault address|signal SIGBUS/, 'database-damaged'],
   [
     /cannot open database at|failed to open database|invalid database|file size too small|\bchecksum error|version mismatch\)?$/,
@@ -44,14 +44,14 @@ const KNOWN: readonly (readonly [RegExp, FaultCode])[] = [
   [/permanently removed from the cluster|data-dir used by this member must be removed/, 'member-was-removed'],
   [/found data inconsistency|corrupt cluster|alarm:CORRUPT/, 'corrupt-alarm'],
 ];
-/** The last words of a process that cannot start. `discovery failed` has nothing to do with discovery. */
+/** The final message of a process that cannot start. `discovery failed` has nothing to do with discovery. */
 const LAST_WORDS = /^(?:discovery failed|bootstrap failed|failed to start etcd|failed to verify flags|failed to listen)/;
-/** An unreadable record of the WAL, which etcd 3.4 and 3.5 report without naming the file. */
+/** An unreadable WAL record, which etcd 3.4 and 3.5 report without naming the file. */
 const UNREADABLE_RECORD = /^(?:proto: |unexpected EOF|.*wrong wireType|.*illegal (?:tag|wireType))/;
 
-/** @param severe etcd logged an error or worse */
+/** @param severe whether etcd logged the line at error level or worse */
 export function faultOf(message: string, error: string, severe: boolean): Fault | undefined {
-  // The stack of a panic.
+  // This is a stack frame of a panic.
   if (message.startsWith('go.etcd.io/bbolt')) return { code: 'database-damaged', text: '' };
   const text = error === '' ? message : error;
   const code = KNOWN.find(([pattern]) => pattern.test(text) || (error !== '' && pattern.test(message)))?.[1];

@@ -1,6 +1,9 @@
-/** Reads values in lines of a log, which can be cut anywhere. */
+/** Parses values in log lines, which may be truncated anywhere. */
 
-/** The value of the first such field of a JSON object. A list or number is given as its text, an object with all that follows. */
+/**
+ * Returns the value of the first JSON field with this name. A list or number is returned as text, and an object
+ * together with the rest of the line.
+ */
 export function jsonField(text: string, name: string): string | undefined {
   const key = `"${name}"`;
   for (let found = text.indexOf(key); found !== -1; found = text.indexOf(key, found + key.length)) {
@@ -23,7 +26,7 @@ function pastBlanks(text: string, from: number): number {
   return at;
 }
 
-/** Up to the end of the string or of the text. @param from behind the first quote */
+/** Reads up to the closing quote or the end of the text. @param from the offset after the opening quote */
 function jsonString(text: string, from: number): string {
   let end = text.indexOf('"', from);
   while (end > from && isEscaped(text, end)) end = text.indexOf('"', end + 1);
@@ -36,7 +39,7 @@ function jsonString(text: string, from: number): string {
   }
 }
 
-/** Text of the file is latin1, one character a byte. Text that was decoded before stays as it is. */
+/** The file is read as latin1, one character per byte. Text that is already decoded is returned unchanged. */
 export function utf8(text: string): string {
   // eslint-disable-next-line no-control-regex
   return /[\u0080-\u00ff]/.test(text) && !/[^\u0000-\u00ff]/.test(text) ? Buffer.from(text, 'latin1').toString() : text;
@@ -48,9 +51,9 @@ function isEscaped(text: string, at: number): boolean {
   return slashes % 2 === 1;
 }
 
-/** Ms since 1970. A time without a zone is taken for UTC. Date.parse needs a `T`, and reads only three digits after the seconds. */
+/** Returns epoch milliseconds. A time without a zone is treated as UTC. Date.parse needs a `T`, and reads only three fractional digits. */
 export function timeOf(text: string): number | undefined {
-  // As etcd writes it, which is quicker than Date.parse and the changes that it needs.
+  // This is a fast path for etcd's own format, which avoids Date.parse and the rewriting that it needs.
   if (text.length >= 20 && text[10] === 'T' && text.endsWith('Z')) {
     const part = (from: number, to: number): number => Number(text.slice(from, to));
     const ms = text[19] === '.' ? Number(text.slice(20, -1).padEnd(3, '0').slice(0, 3)) : 0;
@@ -68,7 +71,7 @@ export function timeOf(text: string): number | undefined {
 
 const UNIT_MS: Readonly<Record<string, number>> = { h: 3_600_000, m: 60_000, s: 1000, ms: 1, µs: 0.001, us: 0.001, ns: 0.000_001 };
 
-/** Ms of a duration as Go writes it, such as `1m3.5s`. */
+/** Parses a Go duration such as `1m3.5s` into milliseconds. */
 export function goDuration(text: string): number {
   return [...text.matchAll(/([\d.]+)(ms|µs|us|ns|[hms])/g)].reduce((sum, [, number, unit]) => sum + Number(number) * UNIT_MS[unit!]!, 0);
 }
