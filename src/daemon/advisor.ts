@@ -1,4 +1,4 @@
-/** Gives the problems that the daemon knows their next steps, as `doctor` and `status` show them. */
+/** Adds next steps to the daemon's findings, the same ones that `doctor` and `status` show. */
 import type { Config } from '../config/types.ts';
 import type { Finding } from '../doctor/types.ts';
 import { asError } from '../errors.ts';
@@ -17,7 +17,7 @@ export class Advisor {
   readonly #signal: AbortSignal;
   #advice: Advice | undefined;
   #isLoading = false;
-  /** By cluster: how its machines run etcd, and the members for which that was found. */
+  /** Per cluster: the platform that runs etcd on its hosts, and the members for which it was detected. */
   readonly #machines = new Map<string, { readonly members: string; platform: DetectedPlatform | undefined }>();
 
   constructor(logger: Logger, signal: AbortSignal) {
@@ -25,7 +25,10 @@ export class Advisor {
     this.#signal = signal;
   }
 
-  /** The first problem loads the advice, because a daemon without problems needs none. Until then, findings have no new steps. */
+  /**
+   * The first finding loads the advice modules, because a healthy daemon does not need them. Until they are loaded,
+   * findings are returned unchanged.
+   */
   readonly advise = (findings: readonly Finding[], status: ClusterStatus, config: Config): readonly Finding[] => {
     const cluster = config.clusters[status.cluster];
     if (findings.length === 0 || cluster === undefined) return findings;
@@ -45,7 +48,7 @@ export class Advisor {
     });
   };
 
-  /** For one cluster, in their order. */
+  /** Returns the next steps for the findings of one cluster, in order. */
   next(findings: readonly Finding[]): readonly Step[] {
     return this.#advice?.nextSteps(findings) ?? [];
   }
@@ -60,8 +63,8 @@ export class Advisor {
       ]);
       this.#advice = { ...advice, ...access, ...machine };
     } catch (error) {
-      // After an upgrade of the package, the files of the old version are gone.
-      this.#logger.debug({ error: asError(error) }, 'the next steps cannot be loaded before a restart');
+      // After a package upgrade, the files of the old version are gone.
+      this.#logger.debug({ error: asError(error) }, 'cannot load the next steps for findings until the daemon is restarted');
     }
   }
 

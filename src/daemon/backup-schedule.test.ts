@@ -27,8 +27,8 @@ async function run(options: Partial<Parameters<typeof runCluster>[1]> = {}): Ret
 const slotsOf = (jobs: ReturnType<typeof fakeJobs>): (string | undefined)[] =>
   jobs.backups().map(({ job }) => (job.verb === 'backup' ? job.request.slot?.slice(11, 16) : undefined));
 
-describe('the schedule of backups', () => {
-  test('sends the heartbeat of a backup that ends while the daemon stops', async () => {
+describe('the backup schedule', () => {
+  test('sends the heartbeat of a backup that finishes during shutdown', async () => {
     const receiver = await startReceiver();
     const config = clusterConfig({ backup: { heartbeatUrl: { origin: 'test', read: () => receiver.url } } });
     const { runner, jobs } = await run({ config });
@@ -42,7 +42,7 @@ describe('the schedule of backups', () => {
     await receiver.close();
   });
 
-  test('takes a backup at each slot, then prunes and surveys; the first chores sweep once', async () => {
+  test('takes a backup at each slot, then prunes and takes an inventory; only the first post-backup run sweeps', async () => {
     const { clock, jobs, metric } = await run();
     expect(jobs.verbs()).toEqual(['survey', 'sweep']);
     await clock.advance(MINUTE);
@@ -56,7 +56,7 @@ describe('the schedule of backups', () => {
     expect(jobs.verbs().filter((verb) => verb === 'sweep')).toHaveLength(1);
   });
 
-  test('looks at the cluster at once when a backup finds that etcd has no space', async () => {
+  test('probes the cluster immediately when a backup finds that etcd is out of space', async () => {
     const { clock, jobs, looks } = await run();
     const before = looks();
     await clock.advance(MINUTE);
@@ -85,13 +85,13 @@ describe('the schedule of backups', () => {
         onNewGeneration: 'open',
         slot: '2026-11-22T12:00:00.000Z',
         index: 'later',
-        // Slow stores are left a moment before the next slot.
+        // Slow stores are abandoned shortly before the next slot.
         leaveBy: '2026-11-22T12:59:50.000Z',
       },
     });
   });
 
-  test('repeats a failed backup with growing delays, and then gives up', async () => {
+  test('retries a failed backup with backoff, and then gives up', async () => {
     const at: number[] = [];
     const { clock, jobs, metric, said } = await run({
       answer: (job, clock) => {
@@ -108,7 +108,7 @@ describe('the schedule of backups', () => {
     expect(await metric('etcd_warden_backup_failures_total', 'code="snapshot-cut"')).toBe(3);
   });
 
-  test('repeats a failed backup at once after a reload, which may have corrected the cause', async () => {
+  test('retries a failed backup immediately after a reload, which may have fixed the cause', async () => {
     const config = clusterConfig({ backup: { retryDelayMs: 20 * MINUTE } });
     const { clock, jobs, runner } = await run({ config, answer: (job) => (job.verb === 'backup' ? fail('login-failed') : undefined) });
     await clock.advance(5 * MINUTE);
@@ -118,7 +118,7 @@ describe('the schedule of backups', () => {
     expect(jobs.backups().length).toBe(2);
   });
 
-  test('repeats a backup for which another process holds the lock, and does not count it among the failures in a row', async () => {
+  test('retries a backup when another process holds the lock, and does not count that as a consecutive failure', async () => {
     const { clock, jobs, metric } = await run({ answer: (job) => (job.verb === 'backup' ? fail('locked') : undefined) });
     await clock.advance(30 * MINUTE);
     expect(jobs.backups().length).toBe(3);
@@ -126,14 +126,14 @@ describe('the schedule of backups', () => {
     expect(await metric('etcd_warden_backup_failures_total', 'code="locked"')).toBe(3);
   });
 
-  test('does not repeat a failed backup when the next slot comes first', async () => {
+  test('does not retry a failed backup when the next slot comes first', async () => {
     const config = clusterConfig({ backup: { retries: 50, retryDelayMs: 20 * MINUTE } });
     const { clock, jobs } = await run({ config, answer: (job) => (job.verb === 'backup' ? fail('unreachable') : undefined) });
     await clock.advance(65 * MINUTE);
     expect(slotsOf(jobs)).toEqual(['12:00', '12:00', '12:00', '13:00']);
   });
 
-  test('does not repeat a backup if only a person can remove the cause', async () => {
+  test('does not retry a backup if only an operator can fix the cause', async () => {
     const { clock, jobs } = await run({ answer: (job) => (job.verb === 'backup' ? fail('permission-denied') : undefined) });
     await clock.advance(30 * MINUTE);
     expect(jobs.backups()).toHaveLength(1);
@@ -183,7 +183,7 @@ describe('the schedule of backups', () => {
     expect(await metric('etcd_warden_backup_slots_total', 'caught_up')).toBe(1);
   });
 
-  test('repeats no backup after the loss of the state folder', async () => {
+  test('does not retake a backup after the state directory is lost', async () => {
     const late = Date.parse('2026-11-22T12:40:00Z');
     const { clock, jobs } = await run({ startMs: late, newestMs: late - 35 * MINUTE });
     await clock.advance(10 * MINUTE);
@@ -193,11 +193,11 @@ describe('the schedule of backups', () => {
   test('takes backups even if the stores cannot be listed', async () => {
     const { clock, jobs } = await run({ answer: (job) => (job.verb === 'survey' ? fail('store-unavailable') : undefined) });
     await clock.advance(MINUTE);
-    // 11:00 was never seen served, so it is caught up as well.
+    // There is no record that the 11:00 slot was served, so it is caught up as well.
     expect(jobs.backups().length).toBeGreaterThan(0);
   });
 
-  test('waits at most a minute for the first list of the stores', async () => {
+  test('waits at most a minute for the first inventory', async () => {
     const { clock, jobs } = await run({
       startMs: START + 35_000,
       answer: (job) => (job.verb === 'survey' ? NEVER : undefined),
@@ -208,7 +208,7 @@ describe('the schedule of backups', () => {
     expect(slotsOf(jobs)).toEqual(['12:00']);
   });
 
-  test('takes no backup as a standby, and surveys the stores first when it is elected', async () => {
+  test('takes no backup as a standby, and takes an inventory first when it is elected', async () => {
     const { clock, jobs, said, metric, lead } = await run({ elected: false });
     lead({ role: 'standby', leader: 'other host' });
     await clock.advance(5 * MINUTE);
@@ -235,7 +235,7 @@ describe('the schedule of backups', () => {
     expect(slotsOf(jobs)).toEqual(['12:00']);
   });
 
-  test('ignores a backup with a date in the future', async () => {
+  test('ignores a backup dated in the future', async () => {
     const { clock, jobs } = await run({
       newestMs: START + 1000 * HOUR,
       answer: (job) => (job.verb === 'backup' ? fail('unreachable') : undefined),
@@ -262,7 +262,7 @@ describe('the schedule of backups', () => {
     expect(jobs.verbs().slice(2)).toEqual(['backup', 'survey']);
   });
 
-  test('joins the running backup when the API asks for one', async () => {
+  test('joins the running backup when the API requests one', async () => {
     const { clock, jobs, metric, runner } = await run();
     const first = runner.backupNow();
     await settle();
@@ -275,7 +275,7 @@ describe('the schedule of backups', () => {
     expect(runner.backupNow().joined).toBe(false);
   });
 
-  test('reports a new generation until a person accepts it', async () => {
+  test('reports a new generation until an operator accepts it', async () => {
     let unaccepted: { lineage: string; clusterId: string } | undefined;
     const { clock, metric, said, runner } = await run({
       answer: (job) => {
@@ -299,13 +299,13 @@ describe('the schedule of backups', () => {
           : undefined,
     });
     await clock.advance(MINUTE);
-    expect(said('which a restore had announced')).toBe(true);
+    expect(said('as announced by a restore')).toBe(true);
     expect(said('accept-cluster')).toBe(false);
     expect(runner.status().unaccepted).toBeUndefined();
     expect(await metric('etcd_warden_generation_unaccepted')).toBe(0);
   });
 
-  test('takes a backup again if the daemon was killed during it', async () => {
+  test('retakes a backup if the daemon was killed during it', async () => {
     const first = await run({ newestMs: START - 50 * MINUTE });
     await first.clock.advance(2 * MINUTE);
     expect(slotsOf(first.jobs)).toEqual(['12:00']);

@@ -1,4 +1,4 @@
-/** Takes the backups of one cluster: at the times of its schedule, and when the API asks for one. */
+/** Takes the backups of one cluster, on schedule and on API request. */
 import type { BackupResult } from '../backup/backup.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { asError, WardenError, type ErrorCode } from '../errors.ts';
@@ -16,11 +16,11 @@ import type { StateFile } from './state-files.ts';
 export interface ScheduleContext extends ClusterContext {
   readonly chores: Chores;
   readonly memory: StateFile<SlotMemory>;
-  /** A backup found that etcd accepts no writes: look at the cluster now. */
+  /** Called when a backup finds that etcd rejects writes, so that the cluster is probed immediately. */
   readonly noSpace: () => void;
 }
 
-/** Times are ms since 1970. */
+/** Times are in Unix milliseconds. */
 export interface ScheduleStatus {
   readonly maxAgeMs: number;
   readonly nextSlotMs: number | undefined;
@@ -29,17 +29,17 @@ export interface ScheduleStatus {
   readonly lastError: Failure | undefined;
 }
 
-/** These errors end only when a person changes something, or when the daemon restarts. */
+/** These errors persist until an operator changes something or the daemon restarts. */
 const FINAL: ReadonlySet<ErrorCode> = new Set(['config-invalid', 'usage', 'refused', 'interrupted', 'permission-denied']);
 /**
- * A backup gives up slow stores this long before the next slot, because it needs time to remove
- * what it has sent. For short intervals, this share of the interval counts.
+ * A backup abandons slow stores this long before the next slot, because it needs time to remove what it has uploaded.
+ * For short intervals, the share of the interval applies instead.
  */
 const GIVE_UP_BEFORE_MS = 10_000;
 const GIVE_UP_BEFORE_SHARE = 0.25;
-/** Time for slow stores if there is no next slot. */
+/** The timeout for slow stores if there is no next slot. */
 const NO_SLOT_MS = 60 * 60_000;
-/** When the daemon stops, it waits this long for the heartbeat of the last backup. */
+/** On shutdown, the daemon waits this long for the heartbeat of the last backup. */
 const LAST_HEARTBEAT_MS = 3_000;
 
 interface ActiveBackup {
@@ -60,7 +60,7 @@ export class BackupSchedule {
   #memory: SlotMemory = EMPTY_MEMORY;
   #saving: Promise<void> = Promise.resolve();
   #active: ActiveBackup | undefined;
-  /** The slot that is being served, with all its retries. */
+  /** The slot in progress, including its retries. */
   #run: Run | undefined;
   #running: Promise<void> | undefined;
   #heartbeat: Promise<void> = Promise.resolve();
@@ -76,20 +76,23 @@ export class BackupSchedule {
     this.configure(config);
   }
 
-  /** Reads the state folder. Call this before the first tick. */
+  /** Loads the saved state. Call this before the first tick. */
   async open(): Promise<void> {
     const { memory, problem } = await this.#context.memory.read();
     this.#memory = memory;
     if (problem !== undefined)
-      this.#context.logger.warn({ reason: problem, error: problem }, 'the daemon learns from the stores which backups were taken');
+      this.#context.logger.warn(
+        { reason: problem, error: problem },
+        'cannot load the schedule state; the daemon determines from the stores which backups were taken',
+      );
   }
 
-  /** In an empty store, no slot has been served. */
+  /** Resets the state after the stores have changed: in an empty store, no slot has been served. */
   forget(): void {
     this.#memory = EMPTY_MEMORY;
   }
 
-  /** A running backup keeps its old configuration. A failed one is repeated at once: the reload may have corrected the cause. */
+  /** A running backup keeps its old configuration. A failed backup is retried immediately, because the reload may have fixed the cause. */
   configure(config: ClusterConfig): void {
     this.#corrected.abort();
     this.#corrected = new AbortController();
@@ -182,7 +185,7 @@ export class BackupSchedule {
       .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error during a scheduled backup'))
       .finally(() => {
         this.#run = undefined;
-        // The daemon was stopped during the backup. It takes the backup after its restart.
+        // The daemon was stopped during the backup, and will take it after the restart.
         if (stopping.aborted && !this.#isServed(slotMs) && this.#slots !== undefined)
           this.#memory = withoutSlot(this.#memory, this.#slots, slotMs);
         this.#save();
@@ -191,7 +194,7 @@ export class BackupSchedule {
       });
   }
 
-  /** Takes the backup of a slot, and repeats failed attempts until the next slot. */
+  /** Takes the backup for a slot, and retries failed attempts until the next slot. */
   async #serve(run: Run): Promise<void> {
     const { clock, leadership, logger, random, stopping } = this.#context;
     const slot = new Date(run.slotMs).toISOString();
@@ -206,18 +209,18 @@ export class BackupSchedule {
       const delayMs = retryDelayMs(firstMs, run.attempt, random);
       const nextMs = this.#slots?.next(run.slotMs) ?? Infinity;
       if (clock.now() + delayMs >= nextMs) {
-        logger.warn({ slot, error }, 'the failed backup is not repeated because the next scheduled one comes first');
+        logger.warn({ slot, error }, 'not retrying the failed backup, because the next scheduled backup comes first');
         return;
       }
-      logger.info({ attempt: run.attempt + 1, inMs: delayMs }, 'the daemon will repeat the backup');
+      logger.info({ attempt: run.attempt + 1, inMs: delayMs }, 'the daemon will retry the backup');
       await clock.sleep(delayMs, AbortSignal.any([stopping, this.#corrected.signal]));
-      // Meanwhile another daemon may have been elected, or the API may have started a backup.
+      // In the meantime, another daemon may have been elected, or the API may have started a backup.
       if (stopping.aborted || !worksHere(leadership()) || this.#isServed(run.slotMs)) return;
       run.attempt += 1;
     }
   }
 
-  /** A backup with a date in the future comes from a wrong clock, so it does not count. */
+  /** A backup dated in the future comes from a wrong clock, so it does not count. */
   #isServed(slotMs: number): boolean {
     const { chores, clock } = this.#context;
     const newestMs = chores.stored.newest?.timeMs;
@@ -238,7 +241,7 @@ export class BackupSchedule {
         onNewGeneration: 'open',
         slot: slotMs === undefined ? undefined : new Date(slotMs).toISOString(),
         leaveBy: new Date(nextMs - Math.min(GIVE_UP_BEFORE_MS, (nextMs - fromMs) * GIVE_UP_BEFORE_SHARE)).toISOString(),
-        // A job of its own builds the index, so that the next backup starts sooner.
+        // A separate job builds the index, so that the next backup can start sooner.
         index: 'later',
       },
     });
@@ -267,7 +270,8 @@ export class BackupSchedule {
       return result;
     }
     if (result.code === 'job-crashed' || result.code === 'job-stalled') chores.requireSweep();
-    // Maintenance may hold the lock for minutes, which is no reason for an alert. A lock that stays makes the backups too old.
+    // Maintenance may hold the lock for minutes, which should not raise an alert. If the lock is never released, the
+    // backup age raises one.
     const isPostponed = result.code === 'locked';
     if (!isPostponed) this.#failures += 1;
     this.#lastError = failureAt(clock.now(), result);
@@ -289,15 +293,15 @@ export class BackupSchedule {
     chores.backupTaken(result, { id, timeMs: clock.now() - durationMs, revision, plainBytes, storedBytes, suspect, kubernetes });
     if (outcome === 'complete' && suspect === undefined) this.#heartbeat = this.#sendHeartbeat();
     if (result.disagreement !== undefined)
-      logger.error({ id, ...result.disagreement }, 'members of the cluster have different data: one of them is corrupt');
+      logger.error({ id, ...result.disagreement }, 'cluster members have different data: one of them is corrupt');
     if (suspect !== undefined) logger.error({ id, reason: suspect }, 'the backup is suspect');
     if (result.newGeneration !== undefined) {
       const { lineage, reason, accepted } = result.newGeneration;
-      if (accepted) logger.info({ id, lineage, reason }, 'the backup starts a new generation, which a restore had announced');
+      if (accepted) logger.info({ id, lineage, reason }, 'the backup starts a new generation, as announced by a restore');
       else
         logger.error(
           { id, lineage, reason },
-          'the backup starts a new generation: the cluster is another one, or its history moved back; no old backups are removed until you run `etcd-warden accept-cluster`',
+          'the backup starts a new generation: this is a different cluster, or its history was rolled back; no old backups are pruned until you run `etcd-warden accept-cluster`',
         );
     }
     const missing = result.stores
@@ -305,7 +309,7 @@ export class BackupSchedule {
       .map(({ store, error }) => ({ store, code: error?.code, message: error?.message }));
     for (const { store } of missing.filter(({ code }) => code === 'store-slow')) {
       metrics.add('etcd_warden_backup_stores_deferred_total', { cluster: this.#config.name, store });
-      logger.warn({ id, store }, 'the backup did not wait for a slow store; it is copied there later');
+      logger.warn({ id, store }, 'the backup did not wait for a slow store; it will be copied there later');
     }
     const fields = { id, revision, bytes: plainBytes, storedBytes, durationMs, member, role };
     if (outcome === 'complete') logger.info(fields, 'backup complete');
@@ -321,7 +325,7 @@ export class BackupSchedule {
     if (error !== undefined) logger.warn({ error }, 'the heartbeat after the backup failed');
   }
 
-  /** Without the slot of the running backup, so that the daemon takes this backup after a crash. */
+  /** Saves the state without the slot of the running backup, so that the daemon retakes this backup after a crash. */
   #save(): void {
     const { logger, memory } = this.#context;
     const state =
@@ -329,10 +333,7 @@ export class BackupSchedule {
     this.#saving = this.#saving
       .then(() => memory.write(state))
       .catch((error: unknown) =>
-        logger.warn(
-          { error: asError(error) },
-          'the state of the schedule was not saved; after a restart the daemon reads the stores instead',
-        ),
+        logger.warn({ error: asError(error) }, 'cannot save the schedule state; after a restart, the daemon will read the stores instead'),
       );
   }
 }

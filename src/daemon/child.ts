@@ -1,4 +1,4 @@
-/** Runs a job in a child process, and makes sure that the process ends. */
+/** Runs a job in a child process, and makes sure that the process exits. */
 import { fork, type ChildProcess } from 'node:child_process';
 import { extname } from 'node:path';
 import { isSea } from 'node:sea';
@@ -14,67 +14,67 @@ import type { ChildMessage, ParentMessage } from './messages.ts';
 
 export interface ChildOptions {
   readonly job: JobRequest;
-  /** For errors. Default: verb and cluster of the job. */
+  /** Names the job in errors. Defaults to its kind and cluster. */
   readonly name?: (() => string) | undefined;
-  /** From `packConfig`; contains secrets. */
+  /** The output of `packConfig`, which contains secrets. */
   readonly configuration: string;
   readonly logger: Logger;
   readonly progress: (event: ProgressEvent) => void;
-  /** Gets the id of the process. */
+  /** Called with the process ID. */
   readonly started?: ((pid: number) => void) | undefined;
-  /** Called for every message of the job. */
+  /** Called for every message from the job. */
   readonly alive?: () => void;
   /** Stops the job. */
   readonly signal: AbortSignal;
-  /** Tells the job that other jobs wait for it. */
+  /** Signals to the job that other jobs are waiting for it. */
   readonly hurry?: AbortSignal;
-  /** Time between the request to stop and SIGTERM. Half of it later, SIGKILL follows. */
+  /** The time between the stop request and SIGTERM. SIGKILL follows after half that time again. */
   readonly stopMs?: () => number;
   /** A job that sends no message for this long is killed. */
   readonly stallMs?: number;
-  /** Called again and again while a job sends no message. @returns whether it has stalled */
+  /** Called periodically while a job sends no messages. @returns whether the job has stalled */
   readonly silent?: ((forMs: number) => boolean) | undefined;
-  /** Gets a function that tells the job whose disks hang. @returns a function that ends this */
+  /** Subscribes a listener that passes directories on hung disks to the job. @returns a function that unsubscribes */
   readonly follow?: ((tell: (folder: string) => void) => () => void) | undefined;
-  /** Called when no signal ends the process. The promise settles all the same. */
+  /** Called when the process cannot be killed. The promise settles anyway. */
   readonly givenUp?: ((pid: number) => void) | undefined;
-  /** How long a killed process may still exist. */
+  /** How long to wait for a killed process to exit. */
   readonly giveUpMs?: (() => number) | undefined;
   readonly environment?: NodeJS.ProcessEnv;
   /** Other jobs that share the process. */
   readonly guests?: Guests | undefined;
-  /** Another program, for tests. */
+  /** Overrides the entry point, for tests. */
   readonly main?: string;
 }
 
 export interface Guests {
-  /** Called once, when the process takes messages. */
+  /** Called once, when the process is ready for messages. */
   readonly connected: (send: (message: ParentMessage) => void) => void;
   readonly take: (id: string, message: ChildMessage) => void;
 }
 
-/** Longer than the time limit of any single request in a job. */
+/** Longer than the timeout of any single request in a job. */
 export const STALL_MS = 15 * 60_000;
 const STOP_MS = 5_000;
-/** A job that has answered only has to exit. */
+/** A job that has sent its result only has to exit. */
 const EXIT_MS = 3_000;
-/** The kernel ends a killed process at once, unless it waits for a disk. */
+/** A killed process exits immediately, unless it is in uninterruptible sleep on a disk. */
 export const GIVE_UP_MS = 3_000;
-/** Between the end of a process and that of its output. */
+/** How long to wait for a process's output to close after it has exited. */
 const LEFT_MS = 2_000;
 /** Long enough for most requests. */
 const SILENT_MS = 10_000;
 const STDERR_KEPT = 4_096;
 
 /**
- * The extension is .ts in a checkout and .js in dist. The single executable starts itself with this
- * word (see cli/executable.ts). A daemon uses the word even after an upgrade: do not change it.
+ * The extension is .ts in a checkout and .js in dist. The single executable starts itself with this argument (see
+ * cli/executable.ts). A running daemon uses it even after an upgrade: do not change it.
  */
 const CHILD_MAIN = isSea() ? 'child-main' : fileURLToPath(new URL(`./child-main${extname(import.meta.url)}`, import.meta.url));
 
 /**
- * @returns the result of the job, unchecked
- * @throws WardenError the error of the job, or `job-crashed`, `job-stalled`, `interrupted`
+ * @returns the unvalidated result of the job
+ * @throws WardenError the job's error, or `job-crashed`, `job-stalled`, `interrupted`
  */
 export async function runInChild(options: ChildOptions): Promise<unknown> {
   const { job, configuration, signal, hurry, environment = process.env } = options;
@@ -120,13 +120,13 @@ export async function runInChild(options: ChildOptions): Promise<unknown> {
   }
 }
 
-/** A second Ctrl-C ends the daemon at once. Its jobs must not outlive it. */
+/** A second Ctrl-C terminates the daemon immediately. Its jobs must not outlive it. */
 const children = new Set<ChildProcess>();
 process.on('exit', () => {
   for (const child of children) child.kill('SIGKILL');
 });
 
-/** The single executable has its flags inside, and would take these for arguments. */
+/** The single executable has its flags built in, and would treat these as arguments. */
 function nodeFlags(): string[] {
   if (isSea()) return [];
   const inherited = process.execArgv.filter((flag) => !/^--(?:inspect|input-type|eval)/.test(flag));
@@ -144,7 +144,7 @@ function awaitAnswer(
   let aliveMs = performance.now();
   const stalled = (): void => {
     const seconds = Math.round((performance.now() - aliveMs) / 1000);
-    const sentence = `${name()} gave no sign of progress for ${seconds} s and was ended`;
+    const sentence = `${name()} reported no progress for ${seconds} s and was killed`;
     answer ??= () => reject(new WardenError('job-stalled', sentence));
     clearInterval(silence);
     kill();
@@ -174,8 +174,7 @@ function awaitAnswer(
     answered();
   });
   child.on('error', (error) => {
-    // Without a pid, the process could not be started. Otherwise a message could not be sent, and
-    // `close` follows.
+    // Without a PID, the process could not be started. Otherwise a message could not be sent, and `close` follows.
     if (child.pid !== undefined) return;
     settle(() => reject(new WardenError('job-crashed', `${name()} could not be started: ${error.message}`, { cause: error })));
   });
@@ -183,7 +182,7 @@ function awaitAnswer(
   const ended = (code: number | null, endedBy: NodeJS.Signals | null): void =>
     settle(() => reject(signal.aborted ? interrupted(job) : crashed(name(), code, endedBy, stderr)));
   child.on('close', ended);
-  // A program that the job has started may live on, and hold its stderr open.
+  // A process that the job started may outlive it and keep its stderr open.
   child.on('exit', (code, endedBy) => void setTimeout(ended, LEFT_MS, code, endedBy).unref());
   void remains.then(() => {
     if (child.exitCode !== null || child.signalCode !== null || child.pid === undefined) return;
@@ -194,7 +193,7 @@ function awaitAnswer(
   return promise;
 }
 
-/** @returns how the job has ended, if this is its last message */
+/** Handles one message from the job. @returns the job's outcome, if this is its last message */
 export function take(
   message: Exclude<ChildMessage, { readonly type: 'from' }>,
   { logger, progress, alive }: Pick<ChildOptions, 'logger' | 'progress' | 'alive'>,
@@ -206,7 +205,7 @@ export function take(
   return undefined;
 }
 
-/** The daemon can then end before this process. */
+/** Lets the daemon exit before this process does. */
 function detach(child: ChildProcess): void {
   child.removeAllListeners('close').removeAllListeners('message');
   child.stderr?.destroy();
@@ -219,10 +218,10 @@ function send(child: ChildProcess, message: ParentMessage): void {
   if (child.connected) child.send(message, undefined, undefined, () => {});
 }
 
-/** The program was upgraded while the daemon ran, so no job can start. */
+/** The binary was upgraded while the daemon was running, so no job can start. */
 export class ProgramReplaced extends WardenError {}
 
-/** Another process ended the job, probably the kernel because it lacked memory. */
+/** The job was killed from outside, probably by the kernel's OOM killer. */
 export class JobKilled extends WardenError {}
 
 function errorFrom({ code, message, hint, replaced }: Extract<ChildMessage, { readonly type: 'error' }>): WardenError {
@@ -246,9 +245,9 @@ function crashed(name: string, code: number | null, signal: NodeJS.Signals | nul
   const hint = /heap out of memory|Allocation failed/i.test(stderr)
     ? 'the job ran out of memory: its JavaScript heap is full'
     : signal === 'SIGKILL'
-      ? "perhaps the kernel's out-of-memory killer ended it: see the kernel log and the memory limit of the service or container"
+      ? "the kernel's out-of-memory killer may have killed it: check the kernel log and the memory limit of the service or container"
       : undefined;
   const reason = last === undefined ? '' : `: ${last.slice(0, 200)}`;
   const JobError = signal === 'SIGKILL' ? JobKilled : WardenError;
-  return new JobError('job-crashed', `${name} ended by ${how} without a result${reason}`, { hint });
+  return new JobError('job-crashed', `${name} terminated with ${how} without a result${reason}`, { hint });
 }

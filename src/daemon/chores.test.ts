@@ -28,8 +28,8 @@ async function run(options: Partial<Parameters<typeof runCluster>[1]> = {}): Ret
   return cluster;
 }
 
-describe('chores', () => {
-  test('build the key index after each backup, and repeat this until it exists or is impossible', async () => {
+describe('post-backup tasks', () => {
+  test('build the key index after each backup, and retry until it exists or cannot be built', async () => {
     const failure = (code: string): unknown => [{ id: 'x', store: 'local', outcome: 'failed', bytes: 0, error: { code, message: 'no' } }];
     const answers = [failure('disk-full'), [{ id: 'x', store: 'local', outcome: 'built', bytes: 7 }], failure('key-missing')];
     const { clock, jobs, said } = await run({
@@ -38,18 +38,18 @@ describe('chores', () => {
     });
     const tried = (): number => jobs.verbs().filter((verb) => verb === 'index').length;
     await clock.advance(10_000);
-    expect(tried()).toBe(1); // before the first slot: the disk is full
+    expect(tried()).toBe(1); // Before the first slot, the disk is full.
     expect(said('a backup has no key index')).toBe(true);
     await clock.advance(MINUTE);
-    expect(jobs.verbs().slice(-3)).toEqual(['prune', 'survey', 'index']); // after the backup of 12:00
+    expect(jobs.verbs().slice(-3)).toEqual(['prune', 'survey', 'index']); // This follows the 12:00 backup.
     await clock.advance(HOUR);
-    expect(tried()).toBe(3); // after that of 13:00: without an identity it can never be
+    expect(tried()).toBe(3); // After the 13:00 backup: without an identity, the index can never be built.
     jobs.started.length = 0;
     await clock.advance(30 * MINUTE);
     expect(tried()).toBe(0);
   });
 
-  test('verify a backup whose index shows that it is damaged, once, and list the stores again', async () => {
+  test('verify a backup once if indexing finds it damaged, and list the stores again', async () => {
     const error = { code: 'bolt-damaged', message: 'page 7 is torn' };
     const { clock, jobs, said } = await run({
       config: clusterConfig({ index: { enabled: true } }),
@@ -67,7 +67,7 @@ describe('chores', () => {
     expect(jobs.verbs().filter((verb) => verb === 'verify')).toHaveLength(1);
   });
 
-  test("survey the stores often enough on a standby, so that the leader's backups do not seem too old", async () => {
+  test("take inventories often enough on a standby that the active daemon's backups do not appear too old", async () => {
     const config = clusterConfig({ backup: { maxAgeMs: 20 * MINUTE } });
     const { clock, runner, lead } = await run({
       elected: false,
@@ -81,7 +81,7 @@ describe('chores', () => {
     }
   });
 
-  test('bring changes to the stores that this daemon recorded before another one was elected', async () => {
+  test('upload the changes that this daemon recorded before another daemon was elected', async () => {
     let waiting = 1;
     const { clock, jobs, lead } = await run({
       elected: false,
@@ -92,7 +92,7 @@ describe('chores', () => {
     lead({ role: 'standby', leader: 'other host' });
     await clock.advance(2 * HOUR);
     const tries = delivered();
-    expect(tries).toBeGreaterThan(1); // a store is down
+    expect(tries).toBeGreaterThan(1); // A store is down.
     waiting = 0;
     await clock.advance(4 * HOUR);
     expect(delivered()).toBe(tries + 1);
@@ -103,7 +103,7 @@ describe('chores', () => {
     expect(delivered()).toBe(tries + 2);
   });
 
-  test('repeat a failed sweep, and sweep again a day later', async () => {
+  test('retry a failed sweep, and sweep again a day later', async () => {
     let failing = true;
     const { clock, jobs } = await run({
       answer: (job) => {
@@ -124,7 +124,7 @@ describe('chores', () => {
     expect(sweeps()).toBe(3);
   });
 
-  test('sweep after a crash, because the leftovers take the room of the next backup', async () => {
+  test('sweep after a crash, because the leftovers use space that the next backup needs', async () => {
     const { clock, jobs } = await run({
       config: clusterConfig({ backup: { retries: 0 } }),
       answer: (job) => (job.verb === 'backup' ? fail('job-crashed') : undefined),
@@ -166,7 +166,7 @@ describe('chores', () => {
     expect(jobs.verbs()).toContain('copy');
   });
 
-  test('do not wait for slow stores in the first survey, but in the second', async () => {
+  test('wait for slow stores in the second inventory, but not in the first', async () => {
     const blind = [{ store: 's3', newestVerifiedMs: undefined, missing: 0, error: { code: 'store-slow', message: 'too slow' } }];
     const { clock, jobs } = await run({
       answer: (job) => {
@@ -179,7 +179,7 @@ describe('chores', () => {
     expect(jobs.backups()).toHaveLength(1);
   });
 
-  test('run once more, however many backups end while they wait for a slow store', async () => {
+  test('run only once more, however many backups finish while they wait for a slow store', async () => {
     let hangs = false;
     const { clock, jobs } = await run({
       config: clusterConfig({ backup: { schedule: { cron: '* * * * *', timeZone: 'UTC', jitterMs: 0 } } }),
@@ -242,7 +242,7 @@ describe('proofs', () => {
   const proof = { revision: '42', compactRevision: '1', hash: 7, members: ['m2'], tookMs: 470, bytes: 1_000 };
   const disagreement = { members: ['m3'], reason: 'm3 has other data than m2 at revisions 42 and 43' };
 
-  /** The only backup in the stores has no proof, for the reason `code`. A proof job answers with `lines`. */
+  /** The only backup in the stores has no proof, for the reason `code`. A proof job returns `lines`. */
   async function runUnproved(code: string, lines: ProveResult['lines'], config: Partial<ClusterConfig['proof']> = {}) {
     const startMs = Date.parse('2026-11-22T12:00:30Z');
     const wanting = { newestProvedMs: undefined, wanting: [{ id: 'x', code }], disagreement: undefined };
@@ -257,7 +257,7 @@ describe('proofs', () => {
     return { ...cluster, proves };
   }
 
-  test('are requested after each survey until a member confirms them', async () => {
+  test('are requested after each inventory until a member confirms them', async () => {
     const { clock, proves, metric } = await runUnproved('unreachable', [{ id: 'x', outcome: 'proved', proof }]);
     await clock.advance(3 * MINUTE);
     expect(proves()).toBe(1);
@@ -266,7 +266,7 @@ describe('proofs', () => {
     expect(await metric('etcd_warden_proofs_total', 'outcome="proved"')).toBe(2);
   });
 
-  test('are given up when the cluster has compacted the revision', async () => {
+  test('are abandoned when the cluster has compacted the revision', async () => {
     const { clock, proves, metric } = await runUnproved('unreachable', [{ id: 'x', outcome: 'waiting', code: 'revision-compacted' }]);
     await clock.advance(130 * MINUTE);
     expect(proves()).toBe(1);
@@ -282,13 +282,13 @@ describe('proofs', () => {
     expect(proves()).toBe(1);
   });
 
-  test('are not requested if they are switched off', async () => {
+  test('are not requested if they are disabled', async () => {
     const { clock, proves } = await runUnproved('unreachable', [], { enabled: false });
     await clock.advance(3 * MINUTE);
     expect(proves()).toBe(0);
   });
 
-  test('that find different data on members make the daemon not ready, although no manifest says so', async () => {
+  test('that find different data on members make the daemon not ready, although no manifest records it', async () => {
     const { clock, runner, metric } = await runUnproved('unreachable', [{ id: 'x', outcome: 'suspect', reason: 'why', disagreement }]);
     await clock.advance(3 * MINUTE);
     expect(runner.status().disagreement).toEqual(disagreement);

@@ -1,7 +1,7 @@
 /**
- * The jobs that follow the backups of one cluster: they list the stores, remove old backups and
- * leftovers, ask for missing proofs, build key indexes and complete missing copies. A chore that
- * fails is repeated with the next chores.
+ * The tasks that follow the backups of one cluster: take an inventory of the stores, prune old backups, sweep
+ * leftovers, request missing proofs, build key indexes and complete missing copies. A failed task is retried in the
+ * next run.
  */
 import type { BackupResult } from '../backup/backup.ts';
 import type { ClusterConfig } from '../config/types.ts';
@@ -16,27 +16,27 @@ import type { SurveyedBackup, SurveyResult } from '../backup/survey.ts';
 
 /** What the daemon knows about the backups in the stores. */
 export interface StoredBackups {
-  /** The last list of the stores. */
+  /** The latest inventory of the stores. */
   readonly survey: SurveyResult | undefined;
   readonly newest: SurveyedBackup | undefined;
   readonly newestComplete: SurveyedBackup | undefined;
-  /** The newest generation, if a person must still accept it. */
+  /** The newest generation, if an operator has yet to accept it. */
   readonly unaccepted: SurveyResult['unaccepted'];
-  /** Set while members of the cluster have different data. */
+  /** Set while cluster members have different data. */
   readonly disagreement: SurveyResult['proof']['disagreement'];
 }
 
 const INTERVAL_MS = 60 * 60_000;
-/** A person who mounts the missing disk of a store then waits to see that all is well. */
+/** This is short because an operator who mounts a store's missing disk then waits for the status to recover. */
 const MISSING_STORE_INTERVAL_MS = 60_000;
-/** Surveys of a standby within `maxAge`, so that the other daemon's backups do not seem too old. */
+/** How many inventories a standby takes per `maxAge`, so that the active daemon's backups do not appear too old. */
 const STANDBY_SURVEYS = 4;
 const SHORTEST_INTERVAL_MS = 10_000;
-/** The first backup waits this long for the first survey, even if a store hangs. */
+/** The first backup waits at most this long for the first inventory, even if a store hangs. */
 const SCHEDULE_WAITS_MS = 60_000;
-/** After one store has answered, the first survey waits this long for the others. */
+/** Once one store has responded, the first inventory waits this long for the other stores. */
 const FIRST_SURVEY_MS = 10_000;
-/** A sweep spares young files, so what a crash left must become old first. */
+/** A sweep skips recent files, so the leftovers of a crash must age first. */
 const SWEEP_INTERVAL_MS = 24 * 60 * 60_000;
 
 const NOTHING_STORED: StoredBackups = {
@@ -54,24 +54,24 @@ export class Chores {
   #running: Promise<void> | undefined;
   #again = false;
   #startedMs = -Infinity;
-  /** Copies may take hours, so they run beside the other chores. */
+  /** Copies may take hours, so they run concurrently with the other tasks. */
   #copies: Promise<void> | undefined;
-  /** So do joins of recorded changes. */
+  /** Joining change log segments also runs concurrently. */
   #joins: Promise<unknown> | undefined;
   #surveyDue = true;
   #pruneDue = false;
   #indexDue = true;
-  /** Recorded changes may wait on this machine. */
+  /** Change log segments may be waiting on this host. */
   #deliveryDue = true;
-  /** Monotonic. */
+  /** On the monotonic clock. */
   #sweepDueMs = -Infinity;
-  /** A proof after the backup found this, so no manifest has it. */
+  /** Found by a deferred proof, so no manifest records it. */
   #laterDisagreement: StoredBackups['disagreement'];
-  /** Backups that no member can confirm any more. */
+  /** Backups that no member can confirm anymore. */
   readonly #unprovable = new Set<string>();
   /** Backups that were verified because their index could not be built. */
   readonly #verified = new Set<string>();
-  /** Remarks on stores that are already in the log. */
+  /** Notes about stores that have already been logged. */
   readonly #logged = new Set<string>();
 
   constructor(config: ClusterConfig, context: ClusterContext) {
@@ -87,25 +87,25 @@ export class Chores {
     return this.#stored;
   }
 
-  /** The schedule waits for this survey: the stores may already have a backup for the current slot. */
+  /** The schedule waits for this inventory, because the stores may already have a backup for the current slot. */
   get surveyDue(): boolean {
     return this.#surveyDue;
   }
 
-  /** The stores are other ones now, and may be empty. */
+  /** Discards what is known after the stores have changed. The new stores may be empty. */
   forget(): void {
     this.#stored = NOTHING_STORED;
     this.#surveyDue = true;
     this.start();
   }
 
-  /** Another daemon may have taken backups. */
+  /** Requests a new inventory, because another daemon may have taken backups. */
   requireSurvey(): void {
     this.#surveyDue = true;
     if (this.#running !== undefined) void this.#limitWait();
   }
 
-  /** Adds a backup that no survey has seen yet. */
+  /** Adds a backup that is not in an inventory yet. */
   backupTaken({ outcome, proof, disagreement, newGeneration }: BackupResult, backup: SurveyedBackup): void {
     this.#pruneDue = true;
     this.#indexDue = true;
@@ -126,12 +126,12 @@ export class Chores {
     };
   }
 
-  /** A job crashed and left files that take the room of the next one. */
+  /** Requests a sweep after a crashed job, whose leftovers use space that the next job needs. */
   requireSweep(): void {
     this.#sweepDueMs = -Infinity;
   }
 
-  /** Starts the chores if they are due. @returns when to call this again */
+  /** Starts the tasks if they are due. @returns when to call this again */
   tick(nowMs: number): number {
     if (this.#running !== undefined || this.#context.stopping.aborted) return Infinity;
     const intervalMs = this.#intervalMs();
@@ -141,7 +141,7 @@ export class Chores {
     return this.#startedMs + intervalMs;
   }
 
-  /** If the chores already run, they run once more afterwards. */
+  /** If the tasks are already running, they run once more afterwards. */
   start(): void {
     const { clock, logger, stopping, wake } = this.#context;
     if (stopping.aborted) return;
@@ -149,7 +149,7 @@ export class Chores {
     if (this.#surveyDue) void this.#limitWait();
     this.#again = true;
     this.#running ??= this.#runWhileAsked()
-      .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error in a chore'))
+      .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error in a post-backup task'))
       .finally(() => {
         this.#running = undefined;
         wake();
@@ -166,7 +166,7 @@ export class Chores {
     return Math.min(INTERVAL_MS, Math.max(SHORTEST_INTERVAL_MS, this.#config.backup.maxAgeMs / STANDBY_SURVEYS));
   }
 
-  /** Whether the window has opened since the last chores, and backups wait for a proof. */
+  /** Whether the proof window has opened since the last run while backups are waiting for a proof. */
   #proofWindowHasOpened(nowMs: number): boolean {
     const { window } = this.#config.proof;
     if (window === undefined || (this.#stored.survey?.proof.wanting.length ?? 0) === 0) return false;
@@ -179,7 +179,7 @@ export class Chores {
     await clock.sleep(SCHEDULE_WAITS_MS, stopping);
     if (!this.#surveyDue || stopping.aborted) return;
     this.#surveyDue = false;
-    logger.warn({}, 'the stores were not listed in time; backups start without the list');
+    logger.warn({}, 'listing the stores is taking too long; backups start without an inventory');
     wake();
   }
 
@@ -224,27 +224,27 @@ export class Chores {
     const result = await queue.submit<V>(job).done;
     if (!(result instanceof WardenError)) return result;
     if (job.verb === 'prune') metrics.add('etcd_warden_retention_failures_total', { cluster: this.#config.name, code: result.code });
-    if (result.code !== 'interrupted') logger.warn({ verb: job.verb, error: result }, 'a chore failed; the daemon will repeat it');
+    if (result.code !== 'interrupted')
+      logger.warn({ verb: job.verb, error: result }, 'a post-backup task failed; the daemon will retry it');
     return undefined;
   }
 
   /**
-   * @param patienceMs after one store has answered, the survey waits this long for the others;
-   * without it, for all
-   * @returns false if the survey skipped a slow store
+   * @param patienceMs how long to wait for the other stores once one has responded; by default, there is no timeout
+   * @returns false if the inventory skipped a slow store
    */
   async #survey(patienceMs?: number): Promise<boolean> {
     const cluster = this.#config.name;
     const request = patienceMs === undefined ? { cluster } : { cluster, patienceMs };
     const listed = await this.#run({ verb: 'survey', request });
-    // The schedule continues even if the survey failed: one backup too many is better than none.
+    // The schedule continues even if the inventory failed: one backup too many is better than none.
     if (this.#surveyDue) this.#context.wake();
     this.#surveyDue = false;
     if (listed === undefined) return true;
     const disagreement = listed.proof.disagreement ?? this.#laterDisagreement;
     const survey = { ...listed, proof: { ...listed.proof, disagreement } };
     const { newest, newestComplete } = this.#stored;
-    // Copies on a store without a list are still there.
+    // Copies in a store that could not be listed still exist.
     const isPartial = survey.stores.some(({ error }) => error !== undefined);
     this.#stored = {
       survey,
@@ -274,7 +274,7 @@ export class Chores {
     this.#remark(result.remarks);
   }
 
-  /** The daemon that is elected now cannot read the folder of this one. */
+  /** Uploads the local change log segments, because the daemon that is now active cannot read this daemon's directory. */
   async #deliver(): Promise<void> {
     if (!this.#deliveryDue || this.#config.changes.keepMs === undefined) return;
     const result = await this.#run({ verb: 'deliver', request: { cluster: this.#config.name } });
@@ -286,7 +286,7 @@ export class Chores {
     this.#remark(joined?.flatMap(({ remark }) => remark ?? []) ?? []);
   }
 
-  /** Each remark once. */
+  /** Logs each note once. */
   #remark(remarks: readonly Remark[]): void {
     for (const { code, message } of remarks) {
       if (!this.#logged.has(message)) this.#context.logger.warn({ code }, message);
@@ -318,18 +318,18 @@ export class Chores {
     const lines = await this.#run({ verb: 'index', request: { cluster } });
     if (lines === undefined) return;
     const failed = lines.filter(({ outcome }) => outcome === 'failed');
-    // Without the private key, a repetition cannot help.
+    // Without the private key, a retry cannot help.
     this.#indexDue = failed.some(({ error }) => error?.code !== 'key-missing');
     for (const { id, store, error } of failed)
       this.#context.logger.warn(
         { id, store, code: error?.code, reason: error?.message, error },
-        'a backup has no key index, so each question reads all of it',
+        'a backup has no key index, so every query must read the whole backup',
       );
     const damage = ERRORS['verification-failed'].exit;
     await this.#verifyDamaged(failed.flatMap(({ id, error }) => (error !== undefined && ERRORS[error.code].exit === damage ? [id] : [])));
   }
 
-  /** The index found damage by the way. Only a verification records it, so that /readyz and restores know. */
+  /** Indexing found damage as a side effect. Only a verification records it for /readyz and for restores. */
   async #verifyDamaged(ids: readonly string[]): Promise<void> {
     const which = [...new Set(ids)].filter((id) => !this.#verified.has(id));
     if (which.length === 0) return;
@@ -356,7 +356,7 @@ export class Chores {
       const lines = await this.#run({ verb: 'copy', request: { cluster: this.#config.name } });
       const failed = lines?.filter(({ outcome }) => outcome === 'failed') ?? [];
       for (const { id, to, error } of failed)
-        logger.warn({ id, to, error }, 'a missing copy could not be completed; the daemon will repeat it');
+        logger.warn({ id, to, error }, 'a missing copy could not be completed; the daemon will retry it');
       await this.#survey();
       if (failed.length > 0) return;
     }

@@ -1,18 +1,18 @@
-/** Time, as a port that tests replace. */
+/** An injectable clock, which tests replace. */
 import { setTimeout as delay } from 'node:timers/promises';
 
 export interface Clock {
-  /** Wall clock, ms since 1970. It can jump. */
+  /** Returns the wall clock in Unix milliseconds. It can jump. */
   now(): number;
-  /** Never jumps, but only differences have a meaning. */
+  /** Never jumps, but only differences are meaningful. */
   monotonicMs(): number;
   /** Resolves after `ms`, or when the signal aborts. Never rejects. */
   sleep(ms: number, signal: AbortSignal): Promise<void>;
 }
 
 /**
- * The scheduler looks at the clock at least this often: timers stand still while a machine is
- * suspended, and setTimeout overflows after 24.8 days.
+ * The scheduler checks the clock at least this often: timers do not advance while a host is suspended, and setTimeout
+ * overflows after 24.8 days.
  */
 export const LONGEST_SLEEP_MS = 30_000;
 
@@ -24,7 +24,7 @@ export const systemClock: Clock = {
 
 const LONGEST_RETRY_MS = 30 * 60_000;
 
-/** Doubles with each attempt. The random part separates clusters that failed together. */
+/** Exponential backoff. The jitter spreads out clusters that failed together. */
 export function retryDelayMs(firstMs: number, attempt: number, random: () => number): number {
   const fullMs = Math.min(LONGEST_RETRY_MS, firstMs * 2 ** Math.min(attempt - 1, 20));
   return Math.floor(fullMs * (0.9 + 0.2 * random()));

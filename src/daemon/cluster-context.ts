@@ -5,26 +5,26 @@ import type { Clock } from './clock.ts';
 import type { JobQueue } from './job-queue.ts';
 import type { LeadershipState } from './leadership.ts';
 
-/** What all parts of a cluster's runner use. */
+/** The dependencies shared by all parts of a cluster's controller. */
 export interface ClusterContext {
   readonly queue: JobQueue;
   readonly clock: Clock;
-  /** Adds the name of the cluster. */
+  /** Adds the cluster name to each log line. */
   readonly logger: Logger;
   readonly metrics: Metrics;
   /** Undefined until the daemon knows whether it was elected. */
   readonly leadership: () => LeadershipState | undefined;
-  /** From 0 to 1. */
+  /** Returns a number from 0 to 1. */
   readonly random: () => number;
   /** Makes the scheduler call `tick` now. */
   readonly wake: () => void;
-  /** Aborted when the daemon stops, or no longer has this cluster. Start no new work then. */
+  /** Aborted when the daemon stops or the cluster is removed. No new work may start after that. */
   readonly stopping: AbortSignal;
 }
 
 /** Why the last job of a kind failed. */
 export interface Failure {
-  /** Ms since 1970. */
+  /** In Unix milliseconds. */
   readonly atMs: number;
   readonly code: string;
   readonly message: string;

@@ -1,4 +1,4 @@
-/** Does all work for one cluster, and watches its members. */
+/** Runs all scheduled work for one cluster, and monitors its members. */
 import type { ClusterConfig } from '../config/types.ts';
 import type { Examination } from '../doctor/types.ts';
 import { asError } from '../errors.ts';
@@ -28,12 +28,12 @@ export interface RunnerPorts extends Omit<ClusterContext, 'leadership' | 'stoppi
   readonly electionCounter?: ElectionCounter | undefined;
 }
 
-/** For readiness, the API, messages and `systemctl status`. */
+/** The input for readiness, the API, notifications and `systemctl status`. */
 export interface ClusterStatus extends ScheduleStatus, StoredBackups {
   readonly cluster: string;
-  /** It is not in the configuration: src/daemon/found-cluster.ts. */
+  /** Set if the cluster was discovered in a store and is not configured. See discovered-cluster.ts. */
   readonly isFound?: true;
-  /** The configuration file, for suggested commands. Only if `isFound`. */
+  /** The configuration file, for suggested commands. Set only with `isFound`. */
   readonly file?: string | undefined;
   readonly leadership: LeadershipState | undefined;
   readonly maintenance: MaintenanceStatus;
@@ -42,10 +42,10 @@ export interface ClusterStatus extends ScheduleStatus, StoredBackups {
   readonly recording?: RecordingStatus | undefined;
   readonly observation: Observation | undefined;
   readonly forecast: QuotaForecast | undefined;
-  /** Undefined before the first one, and after one that failed. */
+  /** Undefined before the first doctor run, and after a failed run. */
   readonly examination: Examination | undefined;
   readonly leaderChanges: LeaderCounts;
-  /** Since when the backups have been in order, or since when not. */
+  /** When the backups last changed between healthy and unhealthy. */
   readonly protectionSinceMs: number | undefined;
 }
 
@@ -84,7 +84,7 @@ export class ClusterRunner {
       backupNow: () => this.#schedule.backupNow(),
       changed: () => this.#chores.start(),
     });
-    // The forecast starts again after a defragmentation, so it needs a sample at once.
+    // The forecast restarts after a defragmentation, so it needs a sample immediately.
     this.#maintenance = new Maintenance(
       config,
       context,
@@ -121,8 +121,8 @@ export class ClusterRunner {
   }
 
   /**
-   * After a reload. Running jobs keep their old configuration.
-   * @param otherStores whether its stores are at other places than before
+   * Applies a reloaded configuration. Running jobs keep their old configuration.
+   * @param otherStores whether the locations of the cluster's stores have changed
    * @param otherSettings whether a setting or a secret of the cluster or of its stores has changed
    */
   async configure(config: ClusterConfig, { otherStores = false, otherSettings = true } = {}): Promise<void> {
@@ -141,8 +141,7 @@ export class ClusterRunner {
   }
 
   /**
-   * Starts all work that is due. Never throws: a defect in one part must stop neither the other parts, nor the other
-   * clusters.
+   * Starts all work that is due. Never throws: a bug in one part must not stop the other parts or other clusters.
    * @returns when to call this again
    */
   tick(): number {
@@ -169,7 +168,7 @@ export class ClusterRunner {
         } catch (error) {
           this.#ports.logger.error(
             { part, error: asError(error) },
-            'unexpected error in the work for this cluster; everything else goes on',
+            'unexpected error in a task for this cluster; all other tasks continue',
           );
           return Infinity;
         }
@@ -184,7 +183,7 @@ export class ClusterRunner {
 
   storeAnswers(store: string): void {
     if (this.#config.backup.stores.includes(store)) this.#chores.start();
-    if (this.#config.changes.stores.includes(store)) this.#recording.begin('a store answers again');
+    if (this.#config.changes.stores.includes(store)) this.#recording.begin('a store is responding again');
   }
 
   backupNow(): { joined: boolean; job: Submitted<'backup'> } {
@@ -209,7 +208,7 @@ export class ClusterRunner {
     };
   }
 
-  /** Lets a standby take over at once. */
+  /** Lets a standby take over immediately. */
   async resign(): Promise<void> {
     await this.#resign();
   }
@@ -229,21 +228,21 @@ export class ClusterRunner {
   #become(state: ElectionState): void {
     const { logger, metrics, wake } = this.#ports;
     const cluster = this.#config.name;
-    // While this daemon was a standby, the other daemon took backups.
+    // While this daemon was a standby, the active daemon took backups.
     if (worksHere(state) && !worksHere(this.#leadership)) this.#chores.requireSurvey();
     this.#leadership = state;
     metrics.set('etcd_warden_leader', { cluster }, worksHere(state) ? 1 : 0);
     metrics.set('etcd_warden_coordinated', { cluster }, state.role === 'alone' ? 0 : 1);
     if (state.role === 'leader') logger.info({}, 'elected: this daemon takes the backups');
     else if (state.role === 'standby') logger.info({ leader: state.leader }, 'standby: another daemon takes the backups');
-    else logger.warn({ reason: state.reason }, 'no election: this daemon takes the backups without one');
-    // NOSPACE prevents elections, and a new leader must know the alarms.
+    else logger.warn({ reason: state.reason }, 'no leader election: this daemon takes the backups without coordination');
+    // NOSPACE prevents elections, and a newly active daemon must know the alarms.
     void this.observe();
     wake();
   }
 }
 
-/** Changes if the cluster, or the user of the election, may be another one. */
+/** Changes whenever the cluster, or the etcd user for the election, may be different. */
 function accessKey(cluster: ClusterConfig): string {
   const { endpoints, tls, user, password, coordinate, keyPrefix, dialTimeoutMs, requestTimeoutMs, discover } = cluster;
   return JSON.stringify([endpoints, tls, user, password?.origin, coordinate, keyPrefix, dialTimeoutMs, requestTimeoutMs, discover]);

@@ -11,8 +11,8 @@ const report = (...codes: string[]) => ({
 });
 const refused = (rule: string) => ({ ...status().maintenance, last: { refusals: [{ rule, message: 'm1 is down' }] } as never });
 
-describe('a message is sent', () => {
-  test('if the daemon is not ready, but not if it stops', () => {
+describe('a notification is sent', () => {
+  test('if the daemon is not ready, but not if it is stopping', () => {
     expect(conditionsOf([status()], report('no-space', 'drill-overdue', 'stopping'))).toMatchObject([
       { cluster: 'prod', code: 'no-space', severity: 'critical' },
       { cluster: 'prod', code: 'drill-overdue', severity: 'warning' },
@@ -25,9 +25,9 @@ describe('a message is sent', () => {
   });
 
   test('about failed backups, with a hint', () => {
-    const lastError = { atMs: 0, code: 'unreachable', message: 'm1 does not answer', hint: 'start it' };
+    const lastError = { atMs: 0, code: 'unreachable', message: 'm1 does not respond', hint: 'start it' };
     expect(conditionsOf([status({ lastError, consecutiveFailures: 3 })], report())).toMatchObject([
-      { code: 'backup-failed', text: 'the last 3 attempts at a backup failed: m1 does not answer; start it' },
+      { code: 'backup-failed', text: 'the last 3 backup attempts failed: m1 does not respond; start it' },
     ]);
   });
 
@@ -39,12 +39,12 @@ describe('a message is sent', () => {
     expect(conditionsOf([status({ maintenance: { ...refused('member-down'), enabled: false } })], report())).toEqual([]);
   });
 
-  test('about what only an examination finds, if it lasts', () => {
+  test('about problems that only a doctor run finds, if they persist', () => {
     const findings = [
       { code: 'certificate-expired', measured: 'm1: expired 2d ago' },
       { code: 'shared-device', measured: 'disk is on the disk of etcd' },
-      // These are reasons of /readyz.
-      { code: 'no-space', measured: 'NOSPACE is armed' },
+      // These are already reported by /readyz.
+      { code: 'no-space', measured: 'the NOSPACE alarm is active' },
     ] as const;
     expect(conditionsOf([status()], report(), { prod: findings })).toEqual([
       { cluster: 'prod', code: 'certificate-expired', severity: 'critical', text: 'm1: expired 2d ago', patient: true },

@@ -1,4 +1,4 @@
-/** Selects the problems about which the daemon sends messages. */
+/** Selects the problems for which the daemon sends notifications. */
 import type { Finding } from '../doctor/types.ts';
 import type { ReadyReport } from '../http/types.ts';
 import type { Condition } from '../notify/types.ts';
@@ -8,15 +8,13 @@ import type { ClusterStatus } from './cluster-runner.ts';
 import { passingFindings } from './findings.ts';
 import { FIRST_LOOK } from './other-clusters.ts';
 
-/** In these states the daemon cannot send a message. */
+/** In these states, the daemon cannot send a notification. */
 const NOT_SENT: ReadonlySet<string> = new Set<FindingCode>(['stopping', 'scheduler-stuck']);
 
-/** A store that fails for some minutes costs nothing here. */
+/** These are notified only if they persist, because a store outage of a few minutes does no harm here. */
 const PATIENT: ReadonlySet<string> = new Set<FindingCode>(['watch-incomplete']);
 
-/**
- * @param findings by cluster, from `findingsOf`. They add those that do not make the daemon unready.
- */
+/** @param findings per cluster, from `findingsOf`. They contribute the problems that do not affect readiness. */
 export function conditionsOf(
   clusters: readonly ClusterStatus[],
   report: ReadyReport,

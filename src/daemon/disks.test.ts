@@ -7,7 +7,7 @@ import { Disks } from './disks.ts';
 const MINUTE = 60_000;
 const local = (name: string): StoreConfig => ({ type: 'local', name, path: `/mnt/${name}` });
 
-/** Disks answer at once, except those in `frozen`. */
+/** Disks respond immediately, unless a test makes them hang. */
 function watched(...names: string[]) {
   const clock = fakeClock(Date.parse('2026-11-22T12:00:00Z'));
   const { logger, said } = recordingLogger();
@@ -20,14 +20,14 @@ function watched(...names: string[]) {
     logger,
     metrics,
     hangs: ({ store, pid }) => events.push(`${store} hangs (${pid})`),
-    answers: ({ store }) => events.push(`${store} answers`),
+    answers: ({ store }) => events.push(`${store} responds`),
     probe: async ({ name }, begun) => {
       asked.push(name);
       begun(7);
       await frozen.get(name)?.promise;
     },
   });
-  disks.follow((folder) => events.push(`tell ${folder}`));
+  disks.follow((folder) => events.push(`notify ${folder}`));
   disks.configure(Object.fromEntries(names.map((name) => [name, local(name)])));
   return {
     disks,
@@ -47,7 +47,7 @@ function watched(...names: string[]) {
 }
 
 describe('the disks of local stores', () => {
-  test('are asked every five minutes, and sooner when a job that uses them is silent', async () => {
+  test('are probed every five minutes, and sooner when a job that uses them reports no progress', async () => {
     const { disks, clock, asked } = watched('a', 'b');
     disks.tick();
     expect(asked()).toEqual(['a', 'b']);
@@ -62,7 +62,7 @@ describe('the disks of local stores', () => {
     expect(asked()).toEqual(['a']);
   });
 
-  test('one that hangs is named, jobs are told, and one process waits for it until it answers', async () => {
+  test('a hung disk is reported, jobs are notified, and one process waits until it responds', async () => {
     const { disks, clock, asked, events, freeze, thaw, metric, said } = watched('a', 'b');
     freeze('a');
     disks.tick();
@@ -72,7 +72,7 @@ describe('the disks of local stores', () => {
     expect(disks.hung).toEqual([{ store: 'a', path: '/mnt/a', pid: 7, sinceMs: Date.parse('2026-11-22T12:00:00Z') }]);
     expect(events.splice(0)).toEqual(['a hangs (7)']);
     await clock.advance(100_000);
-    expect(events.splice(0)).toEqual(['tell /mnt/a']);
+    expect(events.splice(0)).toEqual(['notify /mnt/a']);
     expect([await metric('a'), await metric('b')]).toEqual(['1', '0']);
     asked();
     await clock.advance(60 * MINUTE);
@@ -80,12 +80,12 @@ describe('the disks of local stores', () => {
     disks.suspect(['a']);
     expect(asked()).toEqual(['b']);
     await thaw('a');
-    expect([disks.hung, events]).toEqual([[], ['a answers']]);
+    expect([disks.hung, events]).toEqual([[], ['a responds']]);
     expect(await metric('a')).toBe('0');
-    expect(said('answers again')).toBe(true);
+    expect(said('responding again')).toBe(true);
   });
 
-  test('a slow disk does not hang', async () => {
+  test('a slow disk does not count as hung', async () => {
     const { disks, clock, events, freeze, thaw } = watched('a');
     freeze('a');
     disks.tick();
@@ -95,7 +95,7 @@ describe('the disks of local stores', () => {
     expect([disks.hung, events]).toEqual([[], []]);
   });
 
-  test('a store that has left the configuration hangs no more', async () => {
+  test('a store that was removed from the configuration no longer counts as hung', async () => {
     const { disks, clock, freeze, metric } = watched('a');
     freeze('a');
     disks.tick();

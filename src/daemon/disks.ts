@@ -1,7 +1,7 @@
 /**
- * Finds out whether the disks of local stores answer. The daemon itself never touches them, because no signal ends a
- * process that waits for a disk: one child process for each store writes a small file. While a disk hangs, that process
- * waits for it, and no job gets the store.
+ * Detects hung disks of local stores. The daemon itself never touches them, because a process in uninterruptible sleep
+ * cannot be killed. Instead, one child process per store writes a small file. While a disk hangs, that process stays
+ * blocked on it, and no job may use the store.
  */
 import { resolve } from 'node:path';
 import type { LocalStoreConfig, StoreConfig } from '../config/types.ts';
@@ -12,18 +12,18 @@ import type { Metrics } from '../telemetry/metrics.ts';
 import type { Clock } from './clock.ts';
 
 /**
- * Resolves when the disk has answered, with an error or without.
- * @param asked called with the id of the process, just before it first calls the disk
+ * Resolves when the disk has responded, with or without an error.
+ * @param asked called with the process ID, just before the process first accesses the disk
  */
 export type ProbeDisk = (store: LocalStoreConfig, asked: (pid: number) => void, signal: AbortSignal) => Promise<void>;
 
 export interface HungDisk {
   readonly store: string;
-  /** Absolute. */
+  /** An absolute path. */
   readonly path: string;
-  /** The process that waits for the disk. */
+  /** The process that is blocked on the disk. */
   readonly pid: number;
-  /** Ms since 1970. */
+  /** In Unix milliseconds. */
   readonly sinceMs: number;
 }
 
@@ -36,16 +36,16 @@ interface DisksPorts {
   readonly answers: (disk: HungDisk) => void;
 }
 
-/** Also when no job complains: the next backup should not be the one that finds out. */
+/** Disks are probed even if no job stalls, so that a hung disk is found before the next backup. */
 const INTERVAL_MS = 5 * 60_000;
-/** Under a heavy load, a sync can take some seconds; a disk that sleeps needs ten to start. */
+/** Under heavy load, a sync can take several seconds, and a sleeping disk needs ten to spin up. */
 const LIMIT_MS = 20_000;
-/** From then on, running jobs wait no longer. A slow disk may need a minute to write what they have sent. */
+/** After this time, running jobs stop waiting for the disk. A slow disk may need a minute to flush their writes. */
 const LEAVE_MS = 2 * 60_000;
 
 interface Known {
   config: LocalStoreConfig;
-  /** Monotonic. */
+  /** On the monotonic clock. */
   startedMs: number;
   running: AbortController | undefined;
   hung: HungDisk | undefined;
@@ -76,12 +76,12 @@ export class Disks {
     }
   }
 
-  /** Asks the disks that were not asked lately. */
+  /** Probes the disks that have not been probed recently. */
   tick(): void {
     for (const known of this.#known.values()) if (this.#sinceMs(known) >= INTERVAL_MS) this.#ask(known);
   }
 
-  /** A job that uses these stores gives no sign of life: asks their disks now. */
+  /** Probes the disks of these stores now, because a job that uses them reports no progress. */
   suspect(stores: readonly string[]): void {
     for (const name of stores) {
       const known = this.#known.get(name);
@@ -89,7 +89,10 @@ export class Disks {
     }
   }
 
-  /** @param tell called with the folder of a store whose disk has been silent for long. @returns a function that ends this */
+  /**
+   * @param tell called with the directory of a store whose disk has been hung for a long time
+   * @returns a function that unsubscribes
+   */
   follow(tell: (folder: string) => void): () => void {
     this.#followers.add(tell);
     return () => this.#followers.delete(tell);
@@ -99,7 +102,7 @@ export class Disks {
     return [...this.#known.values()].flatMap(({ hung }) => hung ?? []);
   }
 
-  /** Ends the probes, and does not wait for those that cannot be ended. */
+  /** Stops the probes, without waiting for those that cannot be killed. */
   close(): void {
     this.#stopping.abort();
   }
@@ -110,16 +113,14 @@ export class Disks {
 
   #ask(known: Known): void {
     const { clock, logger, probe } = this.#ports;
-    // One process for each store: the one that waits tells when the disk answers again.
+    // One process per store is enough: the blocked process reports when the disk responds again.
     if (known.running !== undefined || this.#stopping.signal.aborted) return;
     const stop = (known.running = new AbortController());
     known.startedMs = clock.monotonicMs();
     const done = new AbortController();
     const asked = (pid: number): void => void this.#watch(known, pid, AbortSignal.any([stop.signal, done.signal, this.#stopping.signal]));
     probe(known.config, asked, AbortSignal.any([stop.signal, this.#stopping.signal]))
-      .catch((error: unknown) =>
-        logger.debug({ store: known.config.name, error: asError(error) }, 'the disk of a store could not be asked'),
-      )
+      .catch((error: unknown) => logger.debug({ store: known.config.name, error: asError(error) }, "cannot probe a store's disk"))
       .finally(() => {
         done.abort();
         known.running = undefined;
@@ -138,7 +139,7 @@ export class Disks {
     metrics.set('etcd_warden_store_hangs', { store: name }, 1);
     logger.error(
       { store: name, path },
-      'the disk of a store does not answer; backups go to the other stores until it does, and everything else goes on',
+      "a store's disk is not responding; backups go to the other stores until it does, and all other work continues",
     );
     hangs(known.hung);
     await clock.sleep(LEAVE_MS - LIMIT_MS, over);
@@ -152,7 +153,7 @@ export class Disks {
     const { store, sinceMs } = disk;
     known.hung = undefined;
     metrics.set('etcd_warden_store_hangs', { store }, 0);
-    logger.info({ store, lasted: formatDurationShort(clock.now() - sinceMs) }, 'the disk of a store answers again');
+    logger.info({ store, lasted: formatDurationShort(clock.now() - sinceMs) }, "a store's disk is responding again");
     answers(disk);
   }
 }

@@ -56,7 +56,7 @@ async function drills(of = config(), memory = memoryFile()) {
 const ok = (store: string, part: object = {}): object[] => [{ store, id: 'x', outcome: 'ok', level: 'started', recoveryMs: 1500, ...part }];
 
 describe('drills', () => {
-  test('run for one store after the other, and appear in the status, the metrics and the memory', async () => {
+  test('run for one store at a time, and appear in the status, the metrics and the saved state', async () => {
     const { it, clock, jobs, asked, metrics, memory, wakes, lines } = await drills();
     expect(it.tick(SLOT, survey())).toBe(SLOT + 7 * DAY);
     await settle();
@@ -81,7 +81,7 @@ describe('drills', () => {
     expect(text).toContain('etcd_warden_drill_failed{cluster="prod",store="local"} 0');
     expect(memory.written.at(-1)?.get('local')?.sound).toMatchObject({ atMs: SLOT + 2000, recoveryMs: 1500 });
     expect(it.status().stores.map(({ sound }) => sound?.level)).toEqual(['started', 'offline']);
-    // What proves less is worth a warning.
+    // A drill that checked less than configured logs a warning.
     expect(lines.filter(({ level }) => level === 'warn')).toMatchObject([{ fields: { store: 's3', reason: 'there is no etcd' } }]);
     it.tick(SLOT + HOUR, survey());
     await settle();
@@ -91,7 +91,7 @@ describe('drills', () => {
   test.each<[string, Parameters<Drills['tick']>]>([
     ['before the stores were listed', [SLOT, undefined]],
     [
-      'when all were rehearsed since the slot',
+      'when all stores have had a drill since the slot',
       [SLOT + HOUR, survey(['local', 's3'].map((store) => known(store, { last: drilled(SLOT + 1) })))],
     ],
     [
@@ -99,7 +99,7 @@ describe('drills', () => {
       [SLOT, survey([], { stores: [{ store: 'local', newestVerifiedMs: undefined, missing: 0 }] })],
     ],
     [
-      'of a store that cannot be listed',
+      'for a store that cannot be listed',
       [SLOT, survey([], { stores: [{ store: 'local', newestVerifiedMs: 1, missing: 0, error: { code: 'x', message: 'x' } }] })],
     ],
     ['for a slot before the first backup', [SLOT + HOUR, survey(['local', 's3'].map((store) => known(store, { firstMs: SLOT + 1 })))]],
@@ -111,7 +111,7 @@ describe('drills', () => {
     expect(asked()).toEqual([]);
   });
 
-  test('do not start while another daemon works', async () => {
+  test('do not start while another daemon is active', async () => {
     const { it, asked, lead } = await drills();
     lead({ role: 'standby', leader: 'x' });
     it.tick(SLOT, survey());
@@ -137,7 +137,7 @@ describe('drills', () => {
     expect(asked()).toEqual([{ cluster: 'prod', stores: ['local'] }]);
   });
 
-  test('ignore an earlier drill with a date in the future', async () => {
+  test('ignore an earlier drill dated in the future', async () => {
     const { it, asked, jobs } = await drills(config(['local']));
     const ahead = survey([known('local', { last: drilled(SLOT + 2 * HOUR) })]);
     it.tick(SLOT + HOUR, ahead);
@@ -150,7 +150,7 @@ describe('drills', () => {
     expect(asked()).toHaveLength(1);
   });
 
-  test('that were not possible do not count, and are repeated at the next slot', async () => {
+  test('that could not run do not count, and are retried at the next slot', async () => {
     const { it, jobs, asked, metrics, lines } = await drills(config(['local']));
     it.tick(SLOT, survey());
     await settle();
@@ -174,7 +174,7 @@ describe('drills', () => {
     await settle();
     jobs.started[0]!.reject(new WardenError('job-crashed', 'gone'));
     await settle();
-    // What it restored is taken away at once.
+    // The restored data is removed immediately.
     expect(jobs.verbs()).toEqual(['drill', 'sweep']);
     jobs.started[1]!.resolve({});
     await settle();
@@ -197,7 +197,7 @@ describe('drills', () => {
     expect(await metrics.text()).toContain('etcd_warden_drill_failed{cluster="prod",store="local"} 0');
   });
 
-  test('are remembered after a restart, even if their backups were removed', async () => {
+  test('survive a restart, even if their backups were removed', async () => {
     const sound = drilled(SLOT - DAY);
     const first = await drills(config(['local']));
     first.it.tick(SLOT - HOUR, survey([known('local', { firstMs: SLOT - 30 * DAY, last: sound, sound })]));
@@ -207,7 +207,7 @@ describe('drills', () => {
     expect(again.it.status().stores).toEqual([known('local', { firstMs: SLOT - 30 * DAY, last: sound, sound })]);
   });
 
-  test('continue if the state folder cannot be read or written', async () => {
+  test('continue if the state directory cannot be read or written', async () => {
     const memory = {
       read: () => Promise.resolve({ memory: new Map(), problem: 'torn' }),
       write: () => Promise.reject(new Error('full')),
@@ -216,11 +216,11 @@ describe('drills', () => {
     const { it, said } = await drills(config(['local']), memory);
     it.tick(SLOT - HOUR, survey([known('local', { firstMs: 1 })]));
     await settle();
-    expect(said('the daemon learns the results of earlier drills from the stores')).toBe(true);
-    expect(said('the results of drills were not saved')).toBe(true);
+    expect(said('the daemon reads earlier drill results from the stores')).toBe(true);
+    expect(said('cannot save the drill results')).toBe(true);
   });
 
-  test('end when the daemon stops, and the interrupted one does not count', async () => {
+  test('stop with the daemon, and the interrupted drill does not count', async () => {
     const { it, jobs, asked, stop } = await drills();
     it.tick(SLOT, survey());
     await settle();
@@ -238,9 +238,9 @@ describe('whether drills are overdue', () => {
     ['nothing was ever backed up', {}, false],
     ['a new installation', { firstMs: SLOT - 15 * DAY }, false],
     ['no drill since the first backup', { firstMs: SLOT - 15 * DAY - 1 }, true],
-    ['a drill that is young enough', { firstMs: 1, sound: drilled(SLOT - 15 * DAY) }, false],
+    ['a drill that is recent enough', { firstMs: 1, sound: drilled(SLOT - 15 * DAY) }, false],
     ['a drill that is too old', { firstMs: 1, sound: drilled(SLOT - 15 * DAY - 1) }, true],
-    ['only drills that were not possible', { firstMs: 1, last: drilled(SLOT, { outcome: 'inconclusive' }) }, true],
+    ['only drills that could not run', { firstMs: 1, last: drilled(SLOT, { outcome: 'inconclusive' }) }, true],
   ])('%s', (_what, part, late) => {
     expect(overdueMs(known('local', part), 15 * DAY, SLOT) !== undefined).toBe(late);
   });
@@ -262,7 +262,7 @@ test('a failed drill counts until a later one succeeds', () => {
   expect(failedDrill(known('local'))).toBeUndefined();
 });
 
-test('of two results for a store, the newer drills count, and the older first backup', () => {
+test('merging two results for a store keeps the newer drills and the older first backup', () => {
   const sound = drilled(5);
   const failed = drilled(9, { outcome: 'failed' });
   const a = known('local', { firstMs: 1, last: sound, sound });

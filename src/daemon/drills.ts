@@ -1,4 +1,4 @@
-/** Rehearses restores on a schedule, with a job for each store so that other clusters get a turn. */
+/** Runs restore drills on a schedule, with one job per store so that other clusters get a turn. */
 import type { ClusterConfig } from '../config/types.ts';
 import { asError, WardenError } from '../errors.ts';
 import type { DrillLine } from '../restore/drill/drill.ts';
@@ -10,11 +10,11 @@ import type { DrillMemory, StateFile } from './state-files.ts';
 import type { SurveyResult } from '../backup/survey.ts';
 
 export interface DrillContext extends ClusterContext {
-  /** Retention may remove a backup with the records of its drills, so the daemon remembers them. */
+  /** Retention may remove a backup along with its drill records, so the daemon persists them. */
   readonly memory: StateFile<DrillMemory>;
 }
 
-/** Times are ms since 1970. */
+/** Times are in Unix milliseconds. */
 export interface DrillStatus {
   /** Whether there is a schedule. */
   readonly enabled: boolean;
@@ -22,7 +22,7 @@ export interface DrillStatus {
   readonly nextMs: number | undefined;
   /** The store whose drill is queued or running. */
   readonly running: string | undefined;
-  /** In the order of the configuration. */
+  /** In configuration order. */
   readonly stores: readonly DrillSurvey[];
 }
 
@@ -44,12 +44,15 @@ export class Drills {
     });
   }
 
-  /** Reads the state folder. Call this before the first tick. */
+  /** Loads the saved state. Call this before the first tick. */
   async open(): Promise<void> {
     const { memory, problem } = await this.#context.memory.read();
     this.#known = new Map(memory);
     if (problem !== undefined)
-      this.#context.logger.warn({ reason: problem, error: problem }, 'the daemon learns the results of earlier drills from the stores');
+      this.#context.logger.warn(
+        { reason: problem, error: problem },
+        'cannot load the drill state; the daemon reads earlier drill results from the stores',
+      );
   }
 
   configure(config: ClusterConfig): void {
@@ -86,12 +89,12 @@ export class Drills {
     await this.#saving;
   }
 
-  /** Stores that had a backup at the time of the slot, and no drill since. */
+  /** Returns the stores that had a backup at the time of the slot, and no drill since. */
   #dueSince(slotMs: number, nowMs: number, survey: SurveyResult): string[] {
     return survey.stores.flatMap(({ store, newestVerifiedMs, error }) => {
       if (newestVerifiedMs === undefined || error !== undefined || !this.#config.backup.stores.includes(store)) return [];
       const { firstMs = -Infinity, last } = this.#known.get(store) ?? {};
-      // A drill with a date in the future comes from a wrong clock, so it does not count.
+      // A drill dated in the future comes from a wrong clock, so it does not count.
       const isDone = last !== undefined && last.atMs >= slotMs && last.atMs <= nowMs;
       return firstMs <= slotMs && !isDone ? [store] : [];
     });
@@ -134,9 +137,10 @@ export class Drills {
     const { logger } = this.#context;
     const { outcome, atMs: _, ...rest } = drill;
     const fields = { store, ...rest, ...(outcome === 'ok' ? {} : { error: { code: rest.code, message: rest.reason ?? outcome } }) };
-    if (outcome === 'failed') logger.error(fields, 'drill failed: a restore from this store would not give the data of the backup');
-    else if (isByDesign(rest)) logger.info(fields, 'no drill is possible by design: the data of this store must be thawed first');
-    else if (outcome === 'inconclusive') logger.warn(fields, 'the drill was not possible; it is repeated at the next slot');
+    if (outcome === 'failed') logger.error(fields, 'drill failed: a restore from this store would not reproduce the data of the backup');
+    else if (isByDesign(rest))
+      logger.info(fields, 'drill skipped by design: the data in this store must first be restored from the archive tier');
+    else if (outcome === 'inconclusive') logger.warn(fields, 'the drill could not run; it will be retried at the next slot');
     else if (rest.reason !== undefined) logger.warn(fields, 'drill succeeded, but it checked less than configured');
     else logger.info(fields, 'drill succeeded');
   }
@@ -173,7 +177,7 @@ export class Drills {
     this.#saving = this.#saving
       .then(() => memory.write(this.#known))
       .catch((error: unknown) =>
-        logger.warn({ error: asError(error) }, 'the results of drills were not saved; after a restart the daemon reads the stores instead'),
+        logger.warn({ error: asError(error) }, 'cannot save the drill results; after a restart, the daemon will read the stores instead'),
       );
   }
 }
@@ -183,8 +187,8 @@ function nothingKnown(store: string): DrillSurvey {
 }
 
 /**
- * Keeps the newer of each drill, and the older first backup. A drill with a date in the future comes from a wrong clock, so any
- * other one is newer.
+ * Keeps the newer of each pair of drills, and the older first backup. A drill dated in the future comes from a wrong
+ * clock, so any other drill counts as newer.
  */
 export function merged(a: DrillSurvey, b: DrillSurvey, nowMs: number): DrillSurvey {
   const newer = (one: SurveyedDrill | undefined, other: SurveyedDrill | undefined): SurveyedDrill | undefined => {

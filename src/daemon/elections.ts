@@ -1,4 +1,4 @@
-/** Counts elections by the metrics of the members, with the rules of the doctor. */
+/** Counts etcd's Raft elections from the members' metrics, by the same rules as the doctor. */
 import type { ClusterConfig } from '../config/types.ts';
 import type { FiguresOfMembers } from '../doctor/figures.ts';
 import type { ClusterView } from '../etcd/types.ts';
@@ -9,7 +9,7 @@ export type ElectionCounter = (config: () => ClusterConfig, signal: AbortSignal)
 export const countElections: ElectionCounter = (config, signal) => {
   let before: FiguresOfMembers = {};
   return async (view) => {
-    // Loaded with the first look, as the client of etcd.
+    // Loaded on the first probe, like the etcd client.
     const [{ readFigures }, { spanBetween }, { electionsIn }] = await Promise.all([
       import('../doctor/figures.ts'),
       import('../doctor/leadership/span.ts'),

@@ -20,7 +20,7 @@ test('a job also gets the stores that only take files', () => {
   expect(Object.keys(configurationFor('prod', apart).stores)).toEqual(['local', 'other']);
 });
 
-test('a job that looks for other clusters gets all stores, and the secrets of no cluster', () => {
+test('a job that discovers clusters gets all stores, but no cluster secrets', () => {
   const { clusters, stores } = configurationFor(NO_CLUSTER, config);
   expect([Object.keys(clusters), Object.keys(stores)]).toEqual([[], ['local', 'other']]);
 });
@@ -34,7 +34,7 @@ test('the keys for watched clusters reach only the jobs that read their backups'
   expect(given('found')).toBe(watched);
 });
 
-test('a job gets the variables of logins and proxies, but not where other processes can read them', () => {
+test('a job gets the environment variables for credentials and proxies, but not where other processes can read them', () => {
   const azure = ['AZURE_FEDERATED_TOKEN_FILE', 'AZURE_STORAGE_KEY', 'IDENTITY_ENDPOINT', 'IDENTITY_HEADER', 'IMDS_ENDPOINT', 'MSI_SECRET'];
   const names = ['AWS_SECRET_ACCESS_KEY', ...azure, 'https_proxy'];
   const environment = Object.fromEntries([...names, 'NOTIFY_SOCKET'].map((name) => [name, 'x']));
@@ -63,7 +63,7 @@ describe('a store that must not be touched', () => {
     ]);
   });
 
-  test('is closed to jobs that remove or copy backups while a process that was given up may do the same', () => {
+  test('is closed to jobs that remove or copy backups while an abandoned process may be doing the same', () => {
     expect((['prune', 'sweep', 'copy', 'join'] as const).map((verb) => closed(verb, { waitsFor: '/b' }))).toEqual([
       ['b'],
       ['b'],
@@ -73,7 +73,7 @@ describe('a store that must not be touched', () => {
     expect((['backup', 'survey', 'verify', 'drill'] as const).flatMap((verb) => closed(verb, { waitsFor: '/b' }))).toEqual([]);
   });
 
-  test('refuses each call at once, and takes no spool', async () => {
+  test('rejects every call immediately, and is not used as a spool', async () => {
     const marked = withoutHanging(stores, 'backup', { hung: [{ store: 'a', path: '/a', pid: 7, sinceMs }], givenUp: [] });
     const [store] = await openStores({ ...config, stores: marked }, ['a'], silentLogger);
     const { signal } = new AbortController();

@@ -1,7 +1,7 @@
 /**
- * What the process of a job gets to know. Other processes can read its environment in /proc, and
- * crash reports copy it. So credentials travel over IPC. NOTIFY_SOCKET and WATCHDOG_* stay with the
- * daemon, because systemd would take messages of the job for messages of the daemon.
+ * Selects the environment and configuration that a job's process receives. Other processes can read its environment in
+ * /proc, and crash reports copy it, so credentials are sent over IPC. NOTIFY_SOCKET and WATCHDOG_* stay with the
+ * daemon, because systemd would mistake the job's messages for the daemon's.
  */
 import { resolve } from 'node:path';
 import type { Config, StoreConfig } from '../config/types.ts';
@@ -9,11 +9,11 @@ import { type GivenUp, givenUpText, hungText } from '../store/local/given-up.ts'
 import type { HungDisk } from './disks.ts';
 import { NO_CLUSTER, type Verb } from './jobs.ts';
 
-/** Node reads some of these only when a process starts. The last ones are for tests. */
+/** Node reads some of these only at process start. The last ones are for tests. */
 const INHERITED =
   /^(PATH|HOME|USER|LOGNAME|LANG|LC_\w+|TZ|TMPDIR|SSL_CERT_FILE|SSL_CERT_DIR|NODE_EXTRA_CA_CERTS|UV_THREADPOOL_SIZE|NODE_COMPILE_CACHE|XDG_(CACHE|CONFIG|STATE|DATA|RUNTIME)_(HOME|DIR)|ETCD_WARDEN_(CRASH_AT|TEST))$/;
 
-/** Credentials and proxies of object stores. The last names of Azure tell where a machine gets its identity. */
+/** Credentials and proxies for object stores. IDENTITY_*, IMDS_* and MSI_* locate the managed identity of an Azure host. */
 const OVER_IPC = /^((AWS|AZURE|IDENTITY|IMDS|MSI)_\w+|(HTTPS?|NO|ALL)_PROXY|(https?|no|all)_proxy)$/;
 
 export function inheritedEnvironment(environment: NodeJS.ProcessEnv): Record<string, string> {
@@ -30,7 +30,7 @@ function pick(environment: NodeJS.ProcessEnv, names: RegExp): Record<string, str
   );
 }
 
-/** The configuration without the secrets of other clusters and of the daemon. Without a cluster, the job gets all stores. */
+/** Returns the configuration without the secrets of other clusters and of the daemon. A job without a cluster gets all stores. */
 export function configurationFor(name: string, config: Config): Config {
   const cluster = config.clusters[name];
   const needed = cluster && new Set([...cluster.backup.stores, ...cluster.backup.filesStores, ...cluster.changes.stores]);
@@ -45,13 +45,13 @@ export function configurationFor(name: string, config: Config): Config {
   };
 }
 
-/** A job that only looks for clusters reads no backup. */
+/** A job that only discovers clusters reads no backups, so it gets no keys. */
 function watchedFor(name: string, { watched }: Config): Config['watched'] {
   if (watched === undefined || name !== NO_CLUSTER) return watched;
   return { ...watched, encryption: { ...watched.encryption, identity: undefined }, signing: { ...watched.signing, key: undefined } };
 }
 
-/** They remove or replace backups. A process that was given up may still do the same. */
+/** These jobs remove or replace backups. An abandoned process may still be doing the same. */
 const CHANGING: ReadonlySet<Verb> = new Set<Verb>(['prune', 'sweep', 'copy', 'join']);
 
 /** Closes the stores that the job must not touch. */

@@ -24,8 +24,8 @@ function examinations(doctor = EVERY_QUARTER) {
   return { it: new Examinations(clusterConfig({ doctor }), context), jobs, ...rest };
 }
 
-describe('examinations', () => {
-  test('begin once the stores are listed, and follow the schedule', async () => {
+describe('scheduled doctor runs', () => {
+  test('start once the stores are listed, and follow the schedule', async () => {
     const { it, jobs } = examinations();
     expect(it.tick(START, unlisted)).toBe(START + 8 * MINUTE);
     expect(jobs.started).toHaveLength(0);
@@ -40,7 +40,7 @@ describe('examinations', () => {
     expect(jobs.started[1]!.job.request).toMatchObject({ memory: { figures: { a: { atMs: 1 } } } });
   });
 
-  test('come soon after an alarm is armed, because they know what ends it', async () => {
+  test('start soon after an alarm is raised, because they determine how to clear it', async () => {
     const { it, jobs } = examinations();
     it.tick(START, listed);
     await settle();
@@ -63,7 +63,7 @@ describe('examinations', () => {
     expect(jobs.started).toHaveLength(1);
   });
 
-  test('are rarer on a standby', async () => {
+  test('are less frequent on a standby', async () => {
     const { it, jobs, lead } = examinations();
     lead({ role: 'standby', leader: 'other' });
     it.tick(START, listed);
@@ -75,7 +75,7 @@ describe('examinations', () => {
     expect(jobs.started).toHaveLength(2);
   });
 
-  test('log each problem once, and its end', async () => {
+  test('log each problem once, and log when it is resolved', async () => {
     const { it, jobs, lines, metrics } = examinations();
     const results = [answer('certificate-expired'), answer('certificate-expired'), answer()];
     for (const [index, result] of results.entries()) {
@@ -85,7 +85,7 @@ describe('examinations', () => {
     }
     expect(lines.map(({ level, message }) => [level, message])).toEqual([
       ['error', 'doctor: a certificate has expired'],
-      ['info', 'doctor: no longer: a certificate has expired'],
+      ['info', 'doctor: resolved: a certificate has expired'],
     ]);
     expect(await metrics.text()).toContain(
       `etcd_warden_certificate_expires_timestamp_seconds{cluster="prod",certificate="server"} ${EXPIRY / 1000}`,
@@ -100,7 +100,7 @@ describe('examinations', () => {
     expect(it.last?.checks[0]?.findings).toHaveLength(1);
     for (const index of [1, 2]) {
       it.tick(START + index * 15 * MINUTE, listed);
-      jobs.started[index]!.reject(new WardenError('unreachable', 'no member answers'));
+      jobs.started[index]!.reject(new WardenError('unreachable', 'no member responds'));
       await settle();
     }
     expect(it.last).toBeUndefined();
@@ -109,7 +109,7 @@ describe('examinations', () => {
     expect(await metrics.text()).toContain('etcd_warden_certificate_expires_timestamp_seconds{');
   });
 
-  test('can be switched off', async () => {
+  test('can be disabled', async () => {
     const { it, jobs } = examinations();
     it.tick(START, listed);
     jobs.started[0]!.resolve(answer('certificate-expired'));
@@ -120,7 +120,7 @@ describe('examinations', () => {
     expect(jobs.started).toHaveLength(1);
   });
 
-  test('of a cluster that was configured before do not count', async () => {
+  test('of a previously configured cluster do not count', async () => {
     const { it, jobs } = examinations();
     it.tick(START, listed);
     it.forget();

@@ -1,6 +1,6 @@
 /**
- * Examines the cluster on a schedule, as `etcd-warden doctor` does. Every daemon does this, because
- * each one has a certificate of its own, and shows its own status page. Standbys do it less often.
+ * Runs the checks of `etcd-warden doctor` on a schedule. Every daemon does this, because each has its own certificate
+ * and its own status page. Standbys do it less often.
  */
 import type { ClusterConfig } from '../config/types.ts';
 import type { Examination, Finding, Memory } from '../doctor/types.ts';
@@ -13,7 +13,7 @@ import { recordExamination } from './job-metrics.ts';
 import { ScheduledWork } from './scheduled-work.ts';
 import type { ClusterSignals } from './observer.ts';
 
-/** The first examination waits this long for the list of the stores, which saves it from listing them. */
+/** The first doctor run waits this long for the inventory, so that it does not have to list the stores itself. */
 const FIRST_WAIT_MS = 60_000;
 const STANDBY_INTERVAL_MS = 60 * 60_000;
 
@@ -25,12 +25,12 @@ export class Examinations {
   #startedMs = -Infinity;
   #last: Examination | undefined;
   #memory: Memory | undefined;
-  /** Only an examination knows what ends these alarms. */
+  /** The alarms last seen. Only a doctor run can determine how to clear them. */
   #alarms = '';
   #soon = false;
   /** The message of the last failure, which is logged once. */
   #failure: string | undefined;
-  /** Changes when the endpoints may lead to another cluster. */
+  /** Incremented when the endpoints may point to a different cluster. */
   #subject = 0;
 
   constructor(config: ClusterConfig, context: ClusterContext) {
@@ -46,7 +46,7 @@ export class Examinations {
     if (!this.#work.isScheduled) this.forget();
   }
 
-  /** The old findings are about another cluster. */
+  /** Discards the findings, because they are about a different cluster. */
   forget(): void {
     this.#subject += 1;
     this.#last = undefined;
@@ -54,7 +54,7 @@ export class Examinations {
     this.#startedMs = -Infinity;
   }
 
-  /** Examines the cluster soon after an alarm is armed. */
+  /** Schedules a doctor run soon after an alarm is raised. */
   observed({ noSpace, corrupt }: Pick<ClusterSignals, 'noSpace' | 'corrupt'>): void {
     const alarms = `${noSpace} ${corrupt}`;
     const isNew = (noSpace || corrupt) && alarms !== this.#alarms;
@@ -64,7 +64,7 @@ export class Examinations {
     this.#context.wake();
   }
 
-  /** Undefined if the last examination failed: then earlier findings must not look current. */
+  /** Undefined if the last doctor run failed, so that earlier findings do not appear current. */
   get last(): Examination | undefined {
     return this.#last;
   }
@@ -104,7 +104,7 @@ export class Examinations {
     if (examination instanceof WardenError) {
       if (examination.code === 'interrupted') return;
       const isRepeated = this.#failure === examination.message;
-      logger[isRepeated ? 'debug' : 'warn']({ error: examination }, 'the cluster could not be examined; the daemon will try again');
+      logger[isRepeated ? 'debug' : 'warn']({ error: examination }, 'the doctor run failed; the daemon will retry');
       this.#failure = examination.message;
       this.#last = undefined;
       return;
@@ -116,7 +116,7 @@ export class Examinations {
     recordExamination(metrics, cluster, examination);
   }
 
-  /** Each problem once when it begins, and once when it ends. */
+  /** Logs each problem once when it appears, and once when it is resolved. */
   #log(before: readonly Finding[], now: readonly Finding[]): void {
     const { logger } = this.#context;
     const isIn = (list: readonly Finding[], { code, subject }: Finding): boolean =>
@@ -127,7 +127,7 @@ export class Examinations {
       logger[verdict === 'bad' ? 'error' : 'warn']({ code, subject, measured }, `doctor: ${title}`);
     }
     for (const { code, subject } of before.filter((each) => !isIn(now, each)))
-      logger.info({ code, subject }, `doctor: no longer: ${FINDINGS[code].title}`);
+      logger.info({ code, subject }, `doctor: resolved: ${FINDINGS[code].title}`);
   }
 }
 

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { createMetrics } from '../telemetry/metrics.ts';
 import { FindingMetrics } from './finding-metrics.ts';
 
-test('a finding has a series while it lasts, however many members it concerns', async () => {
+test('a finding has one series while it lasts, however many members it affects', async () => {
   const metrics = createMetrics();
   const it = new FindingMetrics(metrics);
   const series = async () => (await metrics.text()).split('\n').filter((line) => line.startsWith('etcd_warden_finding{'));

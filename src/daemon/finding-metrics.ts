@@ -4,7 +4,7 @@ import type { Metrics } from '../telemetry/metrics.ts';
 
 type Labels = Readonly<Record<'cluster' | 'code' | 'verdict', string>>;
 
-/** Exports the current findings. The series of a problem disappears with it. */
+/** Exports the current findings as metrics. A series is removed when its problem is resolved. */
 export class FindingMetrics {
   readonly #metrics: Metrics;
   #shown = new Map<string, Labels>();
@@ -13,7 +13,7 @@ export class FindingMetrics {
     this.#metrics = metrics;
   }
 
-  /** @param findings by cluster; an empty name stands for the daemon itself */
+  /** @param findings per cluster; an empty name stands for the daemon itself */
   update(findings: ReadonlyMap<string, readonly Finding[]>): void {
     const current = new Map<string, Labels>();
     for (const [cluster, its] of findings)

@@ -17,24 +17,24 @@ function examination(...findings: readonly Finding[]): Examination {
   };
 }
 
-test('the worst problems come first, those of the last examination among them', () => {
+test('the worst problems come first, including those from the last doctor run', () => {
   const found = examination({ code: 'shared-device', measured: 'x' }, { code: 'certificate-expired', measured: 'y' });
   const status = clusterStatus(NOW - 9 * HOUR, { examination: found });
   expect(findingsOf(status, NOW).map(({ code }) => code)).toEqual(['too-old', 'certificate-expired', 'shared-device']);
 });
 
-test('what the daemon sees now counts, not what an examination saw earlier', () => {
+test('the current observation overrides an earlier doctor run', () => {
   const found = examination({ code: 'no-space', measured: 'm1 has 2 GiB of 2 GiB', remedy: 'compact first' });
   expect(findingsOf(clusterStatus(NOW, { examination: found }), NOW)).toEqual([]);
   const { maintenance } = clusterStatus(NOW);
   const signals = { noSpace: true, corrupt: false, crossed: [], reachable: [], noQuorum: false };
   const full = clusterStatus(NOW, { examination: found, maintenance: { ...maintenance, signals } });
   expect(findingsOf(full, NOW)).toEqual([
-    { code: 'no-space', measured: 'NOSPACE is armed: etcd accepts no writes', remedy: 'compact first' },
+    { code: 'no-space', measured: 'the NOSPACE alarm is active: etcd accepts no writes', remedy: 'compact first' },
   ]);
 });
 
-test('a member that answers for another cluster is known after one look, before the next examination', () => {
+test('a member that responds for a different cluster is reported after one probe, before the next doctor run', () => {
   const stray = { endpoint: 'http://10.0.0.2:2379', clusterId: 7n, memberId: 9n, version: '3.6.16', advertisedBy: 'm2', removed: false };
   const view = { ...emptyView('prod'), strays: [stray] };
   const observation = { view, members: [], alarms: [], crossings: [] };
@@ -46,7 +46,7 @@ test('a member that answers for another cluster is known after one look, before 
   );
 });
 
-test('the page shows a member that is down at once, and messages wait until an examination confirms it', () => {
+test('the status page shows a member that is down immediately, but notifications wait until a doctor run confirms it', () => {
   const view = sightOf([seen(1n), seen(2n), seen(3n, { is: 'down' })]);
   const status = clusterStatus(NOW, { observation: { view, members: [], alarms: [], crossings: [] } });
   expect(findingsOf(status, NOW, 'once')).toMatchObject([{ code: 'no-spare-member', subject: 'm3' }]);

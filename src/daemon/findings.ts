@@ -1,6 +1,6 @@
 /**
- * The problems that the daemon knows now, from its memory alone: it asks neither etcd nor a store.
- * /readyz, messages, metrics and the status page select from these.
+ * Derives the current problems from the daemon's in-memory state, without querying etcd or a store. /readyz,
+ * notifications, metrics and the status page select from these findings.
  */
 import { failureText } from '../doctor/backups/facts.ts';
 import { judgeAttempts, judgeBackups } from '../doctor/backups/judge.ts';
@@ -17,20 +17,23 @@ import type { MaintenanceStatus } from './maintenance.ts';
 import { judgeRecording } from './recording.ts';
 import type { Observation } from './observer.ts';
 
-/** Only an examination can find these problems of the backups. */
+/** Only a doctor run can find these backup problems. */
 const EXAMINED_BACKUPS = new Set<string>([
   'store-refuses',
   'old-versions-stay',
   'shared-device',
 ] satisfies (keyof typeof BACKUP_FINDINGS)[]);
-/** The daemon judges these itself, so an older examination does not count. */
+/** The daemon evaluates these itself, so the results of an older doctor run do not count. */
 const JUDGED_HERE: ReadonlySet<string> = new Set([
   ...Object.keys(BACKUP_FINDINGS).filter((code) => !EXAMINED_BACKUPS.has(code)),
   ...Object.keys(DAEMON_FINDINGS),
   ...(['no-quorum', 'corrupt-alarm', 'no-space'] satisfies FindingCode[]),
 ]);
 
-/** One look is enough to show these on the page. Restarts cause some of them, so messages and metrics wait for the examination. */
+/**
+ * One probe is enough to show these on the status page. Restarts cause some of them, so notifications and metrics wait
+ * for a doctor run.
+ */
 const SEEN_AT_ONCE: ReadonlySet<FindingCode> = new Set<FindingCode>([
   'foreign-member',
   'removed-member',
@@ -40,9 +43,9 @@ const SEEN_AT_ONCE: ReadonlySet<FindingCode> = new Set<FindingCode>([
 ]);
 
 /**
- * All problems of a cluster, the worst first: those that the daemon sees now, and those of its last
- * examination.
- * @param at `once`: also members that may only be restarting
+ * Returns all problems of a cluster, worst first: those that the daemon currently observes, and those from its last
+ * doctor run.
+ * @param at `once` also includes members that may only be restarting
  */
 export function findingsOf(
   status: ClusterStatus & { readonly examination?: Examination | undefined; readonly observation?: Observation | undefined },
@@ -59,7 +62,7 @@ export function findingsOf(
     ...(view === undefined ? [] : at === 'once' ? membersAtOnce(view) : foreignMembers(view)),
   ];
   const current = known.map((finding) => {
-    // The examination may know better what to do in this cluster.
+    // The doctor run may have a more specific remedy for this cluster.
     const same = examined.find(
       ({ code, subject }) => code === finding.code && (subject === finding.subject || finding.subject === undefined),
     );
@@ -73,7 +76,7 @@ function membersAtOnce(view: Observation['view']): Finding[] {
   return conditionsOf(view).flatMap(({ finding }) => (SEEN_AT_ONCE.has(finding.code) ? [finding] : []));
 }
 
-/** Problems of the backups, and armed alarms. Those with `unready` are the reasons of /readyz. */
+/** Returns backup problems and active alarms. /readyz reports those marked `unready`. */
 export function currentFindings(status: ClusterStatus, nowMs: number): Finding[] {
   const ofBackups = judgeBackups(status, nowMs);
   return [
@@ -82,7 +85,7 @@ export function currentFindings(status: ClusterStatus, nowMs: number): Finding[]
   ];
 }
 
-/** Problems that often end by themselves. Needs no clock. */
+/** Returns problems that often resolve without intervention. Does not depend on the time. */
 export function passingFindings({ maintenance, ...status }: ClusterStatus): Finding[] {
   return [...judgeAttempts(status), ...maintenanceFindings(maintenance)];
 }
@@ -90,18 +93,19 @@ export function passingFindings({ maintenance, ...status }: ClusterStatus): Find
 function alarmFindings({ signals, last, error, enabled }: MaintenanceStatus): Finding[] {
   const findings: Finding[] = [];
   if (signals?.noQuorum === true) {
-    const summary = 'the cluster has no quorum, or no member answers';
+    const summary = 'the cluster has no quorum, or no member responds';
     findings.push({ code: 'no-quorum', measured: `${summary}: etcd accepts no writes`, summary });
   }
   if (signals?.corrupt === true)
     findings.push({
       code: 'corrupt-alarm',
-      measured: 'CORRUPT is armed: members have different data; until a person has repaired the cluster, the daemon only takes backups',
+      measured:
+        'the CORRUPT alarm is active: members have different data; the daemon only takes backups until an operator has repaired the cluster',
     });
   if (signals?.noSpace === true) {
     const obstacle = error ?? (last?.noSpace === true ? (last.failure ?? last.refusals[0]) : undefined);
-    const why = !enabled ? '; maintenance is switched off' : obstacle === undefined ? '' : `; not cured yet: ${obstacle.message}`;
-    findings.push({ code: 'no-space', measured: `NOSPACE is armed: etcd accepts no writes${why}` });
+    const why = !enabled ? '; maintenance is disabled' : obstacle === undefined ? '' : `; not recovered yet: ${obstacle.message}`;
+    findings.push({ code: 'no-space', measured: `the NOSPACE alarm is active: etcd accepts no writes${why}` });
   }
   return findings;
 }

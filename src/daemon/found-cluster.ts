@@ -1,6 +1,6 @@
 /**
- * A cluster that is only known from its backups: the configuration does not name it, and this daemon has no access to its
- * etcd. With `watch`, its backups are judged, verified and rehearsed as those of a configured cluster.
+ * A cluster that is known only from its backups: it is not configured, and this daemon has no access to its etcd. With
+ * `watch`, its backups are evaluated, verified and drilled like those of a configured cluster.
  */
 import type { OtherCluster, SurveyedCluster } from '../backup/found-clusters.ts';
 import type { SurveyResult } from '../backup/survey.ts';
@@ -20,14 +20,14 @@ interface Duties {
   readonly protection: Protection;
 }
 
-/** After this time without a look at its stores, a cluster that had recent backups is not called silent. */
+/** Once its stores have not been listed for this long, a cluster that had recent backups is not reported as overdue. */
 const BLIND_MS = 45 * 60_000;
 
 export class FoundCluster {
   readonly #name: string;
   readonly #context: ClusterContext;
   readonly #stopping = new AbortController();
-  /** Since then, this daemon can verify and rehearse its backups. */
+  /** When the cluster was discovered. This daemon could not verify or drill its backups before that. */
   readonly #foundMs: number;
   #file: string | undefined;
   /** Undefined without `watch`. */
@@ -35,7 +35,7 @@ export class FoundCluster {
   #duties: Duties | undefined;
   #seen: SurveyedCluster;
   #seenMs: number;
-  /** For the schedules: the time for the first drill begins when this daemon could do one. */
+  /** The inventory for the schedules, adjusted so that the time allowed for the first drill starts at discovery. */
   #survey: SurveyResult;
 
   constructor(seen: SurveyedCluster, context: Omit<ClusterContext, 'leadership' | 'stopping'>) {
@@ -75,7 +75,10 @@ export class FoundCluster {
     this.#measure();
   }
 
-  /** Of a look at the stores. @param failed names of stores that were not listed to their end */
+  /**
+   * Applies the result of a scan of the stores.
+   * @param failed the names of stores that were not listed completely
+   */
   learn({ survey, ...found }: OtherCluster, failed: readonly string[]): void {
     // A store that was not listed may have newer backups.
     if (!this.#seen.survey.stores.some(({ store }) => failed.includes(store))) this.#seenMs = this.#context.clock.now();
@@ -104,7 +107,7 @@ export class FoundCluster {
     protection.tick(this.status(nowMs), nowMs);
     const { metrics } = this.#context;
     const [labels, maxAgeMs] = [{ cluster: this.#name }, this.#maxAgeMs(nowMs)];
-    // Another daemon may export its own limit, which must count then.
+    // Another daemon may export its own limit, which must then take effect.
     if (maxAgeMs === Infinity) metrics.remove('etcd_warden_backup_max_age_seconds', labels);
     else metrics.set('etcd_warden_backup_max_age_seconds', labels, maxAgeMs / 1000);
   }
@@ -154,16 +157,16 @@ export class FoundCluster {
     await Promise.all(Object.values(duties ?? {}).map((part: Duties[keyof Duties]) => part.close()));
   }
 
-  /** Without `watch`, a cluster can be as old as it likes. */
+  /** Without `watch`, there is no age limit. */
   #maxAgeMs(nowMs: number): number {
     const { maxAgeMs = Infinity, newestComplete } = this.#seen.survey;
     if (this.#duties === undefined) return Infinity;
-    // While its stores cannot be read, it may have new backups there.
+    // While its stores cannot be read, they may contain new backups.
     const wasSilent = newestComplete === undefined || this.#seenMs - newestComplete.timeMs > maxAgeMs;
     return wasSilent || nowMs - this.#seenMs <= BLIND_MS ? maxAgeMs : Infinity;
   }
 
-  /** Its stores are those that have it. */
+  /** The cluster's stores are those that contain its backups. */
   #settings(watched: ClusterConfig): ClusterConfig {
     const stores = this.#seen.survey.stores.map(({ store }) => store);
     return { ...watched, name: this.#name, backup: { ...watched.backup, stores } };
@@ -176,7 +179,7 @@ export class FoundCluster {
     if (this.#duties === undefined || this.isDismissed) return;
     const { survey } = this.#seen;
     const { sound } = survey.verification;
-    // Another daemon may have verified them until it ended. Only for its own work can this one be late.
+    // Another daemon may have verified the backups until it stopped. This daemon can be overdue only with its own verifications.
     const own = this.#config?.verify.schedule.cron === undefined ? [] : sound.filter(({ atMs }) => atMs >= this.#foundMs);
     recordSurvey(metrics, cluster, { ...survey, verification: { ...survey.verification, sound: own } }, survey.newestComplete?.timeMs);
     metrics.set('etcd_warden_leader', { cluster }, 1);

@@ -10,7 +10,7 @@ import { GivenUpJobs } from './given-up-jobs.ts';
 
 const START = Date.parse('2026-11-22T12:00:00Z');
 
-describe('jobs that were given up', () => {
+describe('abandoned jobs', () => {
   let folder = '';
   let other: ChildProcess;
   beforeEach(() => {
@@ -38,10 +38,10 @@ describe('jobs that were given up', () => {
     sinceMs: START,
   });
 
-  test('are logged and counted, and known to the next daemon, until their process is gone', async () => {
+  test('are logged, counted, and known to the next daemon until their process exits', async () => {
     const { jobs, said, metric } = daemon();
     jobs.add(prune());
-    expect(said('cannot be ended')).toBe(true);
+    expect(said('cannot be killed')).toBe(true);
     expect([await metric('etcd_warden_jobs_given_up_total'), await metric('etcd_warden_jobs_stuck')]).toEqual(['1', '1']);
     await jobs.tick();
     const next = daemon();
@@ -52,38 +52,38 @@ describe('jobs that were given up', () => {
     await once(other, 'exit');
     await Promise.all([jobs.tick(), next.jobs.tick()]);
     expect([jobs.known, next.jobs.known]).toEqual([[], []]);
-    expect(said('the process of a job that was given up has ended')).toBe(true);
+    expect(said('the process of an abandoned job has exited')).toBe(true);
     expect(await metric('etcd_warden_jobs_stuck')).toBe('0');
   });
 
-  test('are known to this daemon also if the state folder cannot be written', async () => {
+  test('are known to this daemon even if the state directory cannot be written', async () => {
     writeFileSync(join(folder, 'file'), '');
     const { jobs, said } = daemon(join(folder, 'file'));
     jobs.add(prune());
     await jobs.tick();
     expect(jobs.known).toEqual([prune()]);
-    expect(said('the state folder cannot be written')).toBe(true);
+    expect(said('the state directory cannot be written')).toBe(true);
   });
 
-  test('a disk is not asked again while the process of an earlier daemon still waits for it', async () => {
+  test("a disk is not probed again while an earlier daemon's process is still blocked on it", async () => {
     const before = daemon();
     before.jobs.note({ ...prune(), verb: 'probe' });
     await before.jobs.tick();
     const { jobs, clock } = daemon();
     await jobs.tick();
     const events: string[] = [];
-    const probe = jobs.probeWith(async ({ name }) => Promise.resolve(void events.push(`asks ${name}`)));
+    const probe = jobs.probeWith(async ({ name }) => Promise.resolve(void events.push(`probes ${name}`)));
     const { signal } = new AbortController();
     const asking = probe({ type: 'local', name: 'a', path: '/mnt/a/' }, (pid) => events.push(String(pid === other.pid)), signal);
-    void asking.then(() => events.push('answers'));
+    void asking.then(() => events.push('responds'));
     await probe({ type: 'local', name: 'b', path: '/mnt/b' }, () => {}, signal);
     await clock.advance(60_000);
-    expect(events.splice(0)).toEqual(['true', 'asks b']);
+    expect(events.splice(0)).toEqual(['true', 'probes b']);
     other.kill('SIGKILL');
     await once(other, 'exit');
     await jobs.tick();
     await clock.advance(10_000);
     await settle();
-    expect(events).toEqual(['answers']);
+    expect(events).toEqual(['responds']);
   });
 });

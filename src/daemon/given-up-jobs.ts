@@ -1,4 +1,4 @@
-/** Knows the processes of jobs that no signal ends. Their places in the queue are free, but they may still change a store. */
+/** Tracks job processes that cannot be killed. They no longer occupy a queue slot, but may still modify a store. */
 import { resolve } from 'node:path';
 import { asError } from '../errors.ts';
 import { forgetGivenUp, type GivenUp, noteGivenUp, processesGivenUp, withSureStores } from '../store/local/given-up.ts';
@@ -20,11 +20,11 @@ interface GivenUpPorts {
 export class GivenUpJobs {
   readonly #ports: GivenUpPorts;
   #known: readonly GivenUp[] = [];
-  /** By the names of their processes: those that the state folder does not have. */
+  /** The jobs that are not yet saved in the state directory, by process name. */
   readonly #unsaved = new Map<string, GivenUp>();
-  /** By process: names of files. */
+  /** The state file names, by process ID. */
   readonly #names = new Map<number, string>();
-  /** Their files are still there. */
+  /** Processes that have exited but whose state files still exist. */
   readonly #ended = new Set<number>();
   #changing: Promise<void> = Promise.resolve();
 
@@ -42,12 +42,12 @@ export class GivenUpJobs {
     metrics.add('etcd_warden_jobs_given_up_total', { verb: job.verb });
     logger.error(
       { ...job },
-      'a job cannot be ended, because it waits for a disk; it was given up, and nothing is removed from its stores until its process is gone',
+      'a job is blocked on a disk and cannot be killed; it was abandoned, and nothing is removed from its stores until its process exits',
     );
     this.note(job);
   }
 
-  /** Tells the commands on this machine about the process. */
+  /** Records the process so that commands on this host know about it. */
   note(job: GivenUp): void {
     const { logger, stateDir } = this.#ports;
     if (this.#known.some(({ pid }) => pid === job.pid)) return;
@@ -61,13 +61,16 @@ export class GivenUpJobs {
         (error: unknown) =>
           logger.warn(
             { error: asError(error) },
-            'commands such as `hold` do not know of this process, because the state folder cannot be written',
+            'commands such as `hold` will not know about this process, because the state directory cannot be written',
           ),
       );
     });
   }
 
-  /** Asks a disk through the process of an earlier daemon that still waits for it: each process that hangs keeps its memory. */
+  /**
+   * Wraps a probe so that it waits for an earlier daemon's process that is still blocked on the disk, instead of
+   * starting a new one. Every hung process keeps its memory.
+   */
   probeWith(probe: ProbeDisk): ProbeDisk {
     return async (store, asked, signal) => {
       const path = resolve(store.path);
@@ -78,7 +81,7 @@ export class GivenUpJobs {
     };
   }
 
-  /** The process has ended. */
+  /** Call this when the process has exited. */
   forget(pid: number): void {
     const name = this.#names.get(pid);
     this.#names.delete(pid);
@@ -91,7 +94,7 @@ export class GivenUpJobs {
     });
   }
 
-  /** Looks which of them are gone. The first call also finds those of an earlier daemon. */
+  /** Checks which processes have exited. The first call also finds those of an earlier daemon. */
   async tick(): Promise<void> {
     const { clock, logger, stateDir } = this.#ports;
     await this.#inTurn(async () => {
@@ -100,7 +103,7 @@ export class GivenUpJobs {
       const now = [...saved, ...this.#unsaved.values()].filter(({ pid }) => !this.#ended.has(pid));
       for (const { pid, verb, cluster } of this.#known)
         if (verb !== 'probe' && !now.some((job) => job.pid === pid))
-          logger.info({ pid, verb, cluster }, 'the process of a job that was given up has ended');
+          logger.info({ pid, verb, cluster }, 'the process of an abandoned job has exited');
       this.#set(now);
     });
   }
@@ -110,12 +113,12 @@ export class GivenUpJobs {
     this.#ports.metrics.set('etcd_warden_jobs_stuck', {}, known.filter(({ verb }) => verb !== 'probe').length);
   }
 
-  /** Never rejects. */
+  /** Runs the steps one at a time. Never rejects. */
   #inTurn(step: () => Promise<void>): Promise<void> {
     this.#changing = this.#changing
       .then(step)
       .catch((error: unknown) =>
-        this.#ports.logger.error({ error: asError(error) }, 'unexpected error while looking for processes that were given up'),
+        this.#ports.logger.error({ error: asError(error) }, 'unexpected error while checking for abandoned processes'),
       );
     return this.#changing;
   }

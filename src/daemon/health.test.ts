@@ -16,7 +16,7 @@ const status = (ageMs: number | undefined, part: Partial<ClusterStatus> = {}): C
 
 const codes = (...given: Parameters<typeof readiness>): string[] => readiness(...given).reasons.map(({ code }) => code);
 
-test('a store without its folder makes the daemon unready at once, but one that does not answer does not', () => {
+test('a store whose directory is missing makes the daemon not ready immediately, but an unreachable store does not', () => {
   const store = (code: string) => ({
     store: 'disk',
     newestVerifiedMs: NOW,
@@ -47,29 +47,29 @@ describe('readiness and drills', () => {
   });
   const reasons = (status_: DrillStatus): unknown => readiness([{ ...status(HOUR), drills: status_ }], FINE).reasons;
 
-  test('a failed drill counts until one succeeds, even without a schedule', () => {
+  test('a failed drill counts until a drill succeeds, even without a schedule', () => {
     const failed = { atMs: NOW - DAY, id: 'b1', outcome: 'failed', reason: 'HashKV is 7' } as const;
-    const message = 'a restore from disk would not give the data of b1: HashKV is 7';
+    const message = 'a restore from disk would not reproduce the data of b1: HashKV is 7';
     expect(reasons(drills({ failed }))).toEqual([{ cluster: 'prod', code: 'drill-failed', message }]);
     expect(reasons(drills({ failed }, false))).toHaveLength(1);
     expect(reasons(drills({ failed, sound: { atMs: NOW, outcome: 'ok' } }))).toEqual([]);
     expect(JSON.stringify(reasons(drills({ failed: { atMs: NOW, outcome: 'failed' } })))).toContain(
-      'the data of its newest backup: the drill gives no reason',
+      'the data of its newest backup: no reason was recorded',
     );
   });
 
-  test('an overdue drill counts only with a schedule, and the reason says why the last one was not possible', () => {
+  test('an overdue drill counts only with a schedule, and the reason explains why the last drill could not run', () => {
     const last = { atMs: NOW - DAY, outcome: 'inconclusive', reason: 'no identity' } as const;
     expect(reasons(drills({ last }))).toEqual([
       {
         cluster: 'prod',
         code: 'drill-overdue',
-        message: 'store disk: no drill has succeeded yet, the limit is 15d; the last drill was not possible: no identity',
+        message: 'store disk: no drill has succeeded yet, the limit is 15d; the last drill could not run: no identity',
       },
     ]);
     const sound = { atMs: NOW - 16 * DAY, outcome: 'ok' } as const;
     expect(JSON.stringify(reasons(drills({ last: { atMs: NOW, outcome: 'inconclusive' }, sound })))).toContain(
-      'the last successful drill is 16d old, the limit is 15d; the last drill was not possible: it gives no reason',
+      'the last successful drill is 16d old, the limit is 15d; the last drill could not run: no reason was recorded',
     );
     expect(reasons(drills({ last }, false))).toEqual([]);
     expect(reasons(drills({ sound: { atMs: NOW - DAY, outcome: 'ok' } }))).toEqual([]);
@@ -111,7 +111,7 @@ describe('readiness', () => {
     expect(readiness([blind], FINE).reasons[0]?.message).toContain('store s3 cannot be listed: refused');
   });
 
-  test('a stuck scheduler, an unset clock and a stop each have their own reason', () => {
+  test('a stuck scheduler, an unset clock and a shutdown each have their own reason', () => {
     expect(codes([status(HOUR)], { ...FINE, sinceTickMs: 91_000 })).toEqual(['scheduler-stuck']);
     expect(codes([status(HOUR)], { ...FINE, stopping: true })).toEqual(['stopping']);
     expect(codes([], { ...FINE, nowMs: 5 })).toEqual(['clock-not-set']);
@@ -130,7 +130,7 @@ describe('readiness', () => {
     expect(reasons).toMatchObject([{ code: 'newest-suspect', message: expect.stringContaining('it differs from m1') as string }]);
   });
 
-  test('a backup with a date in the future is a reason', () => {
+  test('a backup dated in the future is a reason', () => {
     expect(codes([status(-HOUR)], FINE)).toEqual(['future-backup']);
     expect(codes([status(-1000)], FINE)).toEqual([]);
   });
@@ -147,7 +147,7 @@ describe('readiness', () => {
   const refusedLately = (noSpace: boolean): NonNullable<MaintenanceStatus['last']> => ({
     outcome: 'refused',
     actions: [],
-    refusals: [{ rule: 'member-down', member: 'm3', message: 'm3 does not answer' }],
+    refusals: [{ rule: 'member-down', member: 'm3', message: 'm3 does not respond' }],
     last: {},
     failure: undefined,
     next: undefined,
@@ -165,38 +165,38 @@ describe('readiness', () => {
   });
 
   test.each<[string, MaintenanceStatus, string]>([
-    ['before the first attempt at a cure', maintenance({}, { noSpace: true }), 'NOSPACE is armed: etcd accepts no writes'],
+    ['before the first recovery attempt', maintenance({}, { noSpace: true }), 'the NOSPACE alarm is active: etcd accepts no writes'],
     [
-      'with the rule that prevents the cure',
+      'with the rule that prevents recovery',
       maintenance({ last: refusedLately(true) }, { noSpace: true }),
-      '; not cured yet: m3 does not answer',
+      '; not recovered yet: m3 does not respond',
     ],
     ['without the rule of an older round', maintenance({ last: refusedLately(false) }, { noSpace: true }), 'accepts no writes'],
     [
       'with the error of the last attempt',
       maintenance({ error: { atMs: NOW, code: 'locked', message: 'another process holds the lock', hint: undefined } }, { noSpace: true }),
-      '; not cured yet: another process holds the lock',
+      '; not recovered yet: another process holds the lock',
     ],
-    ['with a hint that maintenance is off', maintenance({ enabled: false }, { noSpace: true }), '; maintenance is switched off'],
+    ['with a hint that maintenance is disabled', maintenance({ enabled: false }, { noSpace: true }), '; maintenance is disabled'],
   ])('NOSPACE is a reason, %s', (_, is, end) => {
     const { reasons } = readiness([{ ...status(HOUR), maintenance: is }], FINE);
     expect(reasons.map(({ code }) => code)).toEqual(['no-space']);
     expect(reasons[0]!.message.endsWith(end)).toBe(true);
   });
 
-  test('systemctl shows which member is defragmented, but no step without effect on members', () => {
+  test('systemctl shows which member is being defragmented, but not steps that do not affect members', () => {
     const line = (step: string, subject?: string): string => {
       const running = { sinceMs: NOW, cause: 'threshold', step, subject };
       const clusters = [{ ...status(12 * 60_000), maintenance: maintenance({ running }) }];
       return statusText(clusters, readiness(clusters, FINE), NOW);
     };
     expect(line('defrag', 'm2')).toBe('protected; prod: newest 12 min old, defragmenting m2');
-    expect(line('move-leader', 'm3')).toBe('protected; prod: newest 12 min old, moving the leader to m3');
+    expect(line('move-leader', 'm3')).toBe('protected; prod: newest 12 min old, transferring leadership to m3');
     expect(line('compact')).toBe('protected; prod: newest 12 min old, compacting');
     expect(line('look')).toBe('protected; prod: newest 12 min old');
   });
 
-  test('systemctl says that the daemon starts, until the stores were listed', () => {
+  test('systemctl shows that the daemon is starting until the stores are listed', () => {
     const clusters = [{ ...status(undefined), survey: undefined }];
     expect(statusText(clusters, readiness(clusters, FINE), NOW)).toBe('starting; prod: listing its backups');
   });

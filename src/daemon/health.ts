@@ -15,23 +15,23 @@ import { clockIsSet } from './slots.ts';
 
 export interface DaemonHealth {
   readonly nowMs: number;
-  /** Since the scheduler last ran, on the monotonic clock. */
+  /** The time since the scheduler last ran, on the monotonic clock. */
   readonly sinceTickMs: number;
   readonly stopping: boolean;
-  /** Configured clusters that have no status yet: the probes answer before the daemon has read its state. */
+  /** Configured clusters that have no status yet, because the probe endpoints respond before the daemon has loaded its state. */
   readonly awaited?: readonly string[];
-  /** Processes that wait for disks. */
+  /** Processes that are blocked on disks. */
   readonly stuck?: readonly GivenUp[];
-  /** Problems of the look for other clusters. */
+  /** Problems with the discovery of unconfigured clusters. */
   readonly others?: readonly Finding[];
-  /** Gives findings their next steps. */
+  /** Adds next steps to findings. */
   readonly advise?: (findings: readonly Finding[], status: ClusterStatus) => readonly Finding[];
 }
 
-/** Three times the longest sleep of the scheduler. */
+/** Three times the scheduler's maximum sleep. */
 export const SCHEDULER_STUCK_MS = 90_000;
 
-/** After a start, there may be hundreds of backups. */
+/** The first listing can take a while, because there may be hundreds of backups. */
 const LISTING = 'the stores are being listed, so the newest backup is not known yet';
 
 export function readiness(clusters: readonly ClusterStatus[], health: DaemonHealth): ReadyReport {
@@ -61,7 +61,7 @@ function reasonOf({ code, measured, steps = [] }: Finding): Reason {
   return { code, message: measured, ...(steps.length === 0 ? {} : { steps: steps.map(stepJson) }) };
 }
 
-/** Problems of the daemon itself. */
+/** Returns the problems of the daemon itself. */
 export function daemonFindings({ nowMs, sinceTickMs, stopping, stuck = [], others = [] }: DaemonHealth): Finding[] {
   const findings: Finding[] = [...judgeStuck(stuck, nowMs), ...others];
   if (stopping) findings.push({ code: 'stopping', measured: 'the daemon is stopping' });
@@ -87,7 +87,7 @@ function summary({ newestComplete, maxAgeMs, leadership, survey }: ClusterStatus
   };
 }
 
-/** One line for `systemctl status`. */
+/** Returns one line for `systemctl status`. */
 export function statusText(clusters: readonly ClusterStatus[], { reasons: [first] }: ReadyReport, nowMs: number): string {
   const [found, configured] = [clusters.filter(({ isFound }) => isFound), clusters.filter(({ isFound }) => !isFound)];
   const parts = configured.map((status) => {
@@ -101,15 +101,15 @@ export function statusText(clusters: readonly ClusterStatus[], { reasons: [first
   return [first?.code === 'no-backup' && clusters.some(isListing) ? 'starting' : state, ...parts].join('; ');
 }
 
-/** The stores were not asked yet, or are other ones since a reload. */
+/** Whether the stores have not been listed since the start, or since a reload changed them. */
 export function isListing({ survey, newestComplete }: ClusterStatus): boolean {
   return survey === undefined && newestComplete === undefined;
 }
 
-/** The steps of maintenance that affect members. */
+/** Labels for the maintenance steps that affect members. */
 const STEPS: Readonly<Record<string, string>> = {
   compact: 'compacting',
-  'move-leader': 'moving the leader to',
+  'move-leader': 'transferring leadership to',
   defrag: 'defragmenting',
   disarm: 'disarming NOSPACE',
 };

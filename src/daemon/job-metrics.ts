@@ -1,4 +1,4 @@
-/** Records the results of jobs in the metrics. */
+/** Records job results as metrics. */
 import type { BackupResult } from '../backup/backup.ts';
 import type { PruneLine } from '../backup/prune.ts';
 import type { ClusterConfig } from '../config/types.ts';
@@ -56,7 +56,7 @@ function recordProof(metrics: Metrics, cluster: string, { proof, unproved, disag
   if (proof !== undefined || disagreement !== undefined) recordDisagreement(metrics, cluster, disagreement !== undefined);
 }
 
-/** These backups were already counted as unproved. They count again, except those that still wait. */
+/** These backups were already counted as unproved. They are counted again, unless they are still waiting. */
 export function recordLaterProofs(metrics: Metrics, cluster: string, { lines }: ProveResult): void {
   for (const { outcome, proof, disagreement } of lines) {
     if (outcome === 'waiting') continue;
@@ -82,7 +82,7 @@ export function recordFailure(metrics: Metrics, cluster: string, error: WardenEr
   if (error.code === 'disk-full') metrics.set('etcd_warden_disk_full', { cluster }, 1);
 }
 
-/** A backup on several stores counts once. */
+/** A backup in several stores counts once. */
 export function recordPrune(metrics: Metrics, cluster: string, lines: readonly PruneLine[]): void {
   const count = (...outcomes: readonly PruneLine['outcome'][]): number =>
     new Set(lines.filter(({ outcome }) => outcomes.includes(outcome)).map(({ id }) => id)).size;
@@ -90,7 +90,7 @@ export function recordPrune(metrics: Metrics, cluster: string, lines: readonly P
   metrics.set('etcd_warden_retention_kept', { cluster }, count('kept', 'locked'));
 }
 
-/** @param newestCompleteMs from an earlier survey if a store could not be listed now */
+/** @param newestCompleteMs comes from an earlier inventory if a store could not be listed this time */
 export function recordSurvey(metrics: Metrics, cluster: string, survey: SurveyResult, newestCompleteMs: number | undefined): void {
   const { backups, stores, verification, newest, proof, unaccepted } = survey;
   if (newestCompleteMs !== undefined)
@@ -119,24 +119,24 @@ export function recordSurvey(metrics: Metrics, cluster: string, survey: SurveyRe
   if (newest !== undefined) recordNewest(metrics, cluster, newest);
 }
 
-/** @param before the refusals of the round before: their series disappear with them */
-/** The parts of a maintenance round that the daemon shows, measures and waits for. */
+/** The parts of a maintenance round that the daemon needs for its status, metrics and scheduling. */
 export interface RoundSummary extends Pick<RoundResult, 'outcome' | 'actions' | 'failure'> {
   readonly refusals: readonly Refusal[];
   readonly last: LastDone;
   /** The first step that is still planned. */
   readonly next: Action['kind'] | undefined;
-  /** The NOSPACE alarm was still armed at the end of the round. */
+  /** Whether the NOSPACE alarm was still active at the end of the round. */
   readonly noSpace: boolean;
   readonly againMs: number | undefined;
 }
 
-/** The daemon keeps it until the next round, and plans are long. */
+/** The daemon keeps only a summary until the next round, because plans are large. */
 export function summaryOf({ outcome, actions, failure, last = {}, plan }: RoundResult): RoundSummary {
   const { refusals, steps, noSpace, againMs } = plan;
   return { outcome, actions, failure, last, refusals, next: steps[0]?.action.kind, noSpace, againMs };
 }
 
+/** @param before the refusals of the previous round, whose series are removed */
 export function recordRound(metrics: Metrics, cluster: string, round: RoundSummary, nowMs: number, before: readonly Refusal[]): void {
   metrics.add('etcd_warden_maintenance_rounds_total', { cluster, outcome: round.outcome });
   if (round.failure !== undefined) metrics.add('etcd_warden_maintenance_failures_total', { cluster, code: codeLabel(round.failure) });
@@ -166,7 +166,7 @@ function recordAction(metrics: Metrics, cluster: string, done: ActionResult, now
     metrics.add('etcd_warden_defrag_reclaimed_bytes_total', { cluster }, beforeBytes - afterBytes);
 }
 
-/** The round had no plan: for example, no member answered, or another process held the lock. */
+/** Records a round that failed before it had a plan, for example because no member responded or another process held the lock. */
 export function recordRoundError(metrics: Metrics, cluster: string, error: WardenError): void {
   metrics.add('etcd_warden_maintenance_rounds_total', { cluster, outcome: 'error' });
   metrics.add('etcd_warden_maintenance_failures_total', { cluster, code: codeLabel(error) });

@@ -12,7 +12,7 @@ const backup = (cluster: string): JobRequest => ({
 const light = (verb: 'survey' | 'prune' | 'sweep' | 'copy', cluster: string): JobRequest => ({ verb, request: { cluster } });
 const maintain = (cluster: string): JobRequest => ({ verb: 'maintain', request: { cluster, work: { kind: 'routine' }, elected: true } });
 
-describe('the queue of jobs', () => {
+describe('the job queue', () => {
   test('runs one backup at a time', async () => {
     const { queue, jobs, metrics } = start();
     queue.submit(backup('a'));
@@ -37,7 +37,7 @@ describe('the queue of jobs', () => {
     expect(jobs.started.map(({ job }) => job.request.cluster)).toEqual(['a', 'b']);
   });
 
-  test('runs copies, backups and surveys beside each other', () => {
+  test('runs copies, backups and inventories concurrently', () => {
     const { queue, jobs } = start();
     queue.submit(light('copy', 'a'));
     queue.submit(backup('a'));
@@ -45,7 +45,7 @@ describe('the queue of jobs', () => {
     expect(jobs.verbs()).toEqual(['copy', 'backup', 'survey']);
   });
 
-  test('runs the work after backups beside the next backup', () => {
+  test('runs post-backup jobs concurrently with the next backup', () => {
     const { queue, jobs } = start();
     const later: JobRequest[] = [
       { verb: 'index', request: { cluster: 'a' } },
@@ -54,11 +54,11 @@ describe('the queue of jobs', () => {
     ];
     for (const job of later) queue.submit(job);
     queue.submit(backup('a'));
-    // One of them at a time, beside the backups.
+    // They run one at a time, alongside the backups.
     expect(jobs.verbs()).toEqual(['index', 'backup']);
   });
 
-  test('hurries a running backup if another one waits, and starts that one beside its key index', async () => {
+  test('cuts a running backup short if another is waiting, and starts the next one while the key index is built', async () => {
     const { queue, jobs } = start();
     queue.submit(backup('a'));
     const [first] = jobs.started;
@@ -71,7 +71,7 @@ describe('the queue of jobs', () => {
     expect(jobs.started[1]!.hurry.aborted).toBe(false);
   });
 
-  test('gives the place of a backup that waits for a disk to another cluster, but starts none beside it on its own', async () => {
+  test('gives the slot of a backup that is blocked on a disk to another cluster, but starts no second backup of the same cluster', async () => {
     const { queue, jobs } = start();
     queue.submit(backup('a'));
     queue.submit(backup('b'));
@@ -88,7 +88,7 @@ describe('the queue of jobs', () => {
     expect(clusters()).toEqual(['a', 'b', 'a']);
   });
 
-  test('ends a proof for a backup of the same cluster, and starts none beside it', async () => {
+  test('stops a proof for a backup of the same cluster, and starts no proof during the backup', async () => {
     const { queue, jobs } = start();
     const prove: JobRequest = { verb: 'prove', request: { cluster: 'a' } };
     const proof = queue.submit(prove);
@@ -102,7 +102,7 @@ describe('the queue of jobs', () => {
     expect(jobs.verbs()).toEqual(['prove', 'backup', 'prove']);
   });
 
-  test('starts more jobs beside slow ones, up to a limit', async () => {
+  test('starts more jobs alongside slow jobs, up to a limit', async () => {
     const { queue, jobs, clock } = start();
     for (const name of ['a', 'b', 'c', 'd', 'e', 'f']) queue.submit(light('survey', name));
     const running = (): number => jobs.started.length;
@@ -114,7 +114,7 @@ describe('the queue of jobs', () => {
     expect(counts).toEqual([1, 2, 3, 4, 4, 4]);
   });
 
-  test('starts surveys before prunes, and prunes before sweeps', async () => {
+  test('starts inventories before prunes, and prunes before sweeps', async () => {
     const { queue, jobs } = start();
     queue.submit(light('sweep', 'a'));
     queue.submit(light('sweep', 'b'));
@@ -165,7 +165,7 @@ describe('the queue of jobs', () => {
     expect(jobs.verbs()).toEqual(['backup']);
   });
 
-  test('remembers the last hundred jobs', async () => {
+  test('keeps the last hundred jobs', async () => {
     const { queue, jobs } = start();
     const ids: string[] = [];
     for (let i = 0; i < 130; i += 1) {
@@ -177,7 +177,7 @@ describe('the queue of jobs', () => {
     expect([queue.get(ids[0]!), queue.get(ids.at(-1)!)?.state]).toEqual([undefined, 'done']);
   });
 
-  test('measures how long a job has been silent', async () => {
+  test('measures how long a job has sent no message', async () => {
     const { queue, clock } = start();
     expect(queue.longestSilenceMs()).toBe(0);
     queue.submit(backup('a'));
@@ -191,7 +191,7 @@ describe('the queue of jobs', () => {
     test.each<[string, JobRequest]>([
       ['backup', backup('a')],
       ['proof', prove],
-    ])('never runs beside a %s of the same cluster', async (_, reads) => {
+    ])('never runs concurrently with a %s of the same cluster', async (_, reads) => {
       const first = start();
       first.queue.submit(reads);
       first.queue.submit(maintain('a'), { urgent: true });
@@ -213,7 +213,7 @@ describe('the queue of jobs', () => {
       expect(second.jobs.verbs()[2]).toBe(reads.verb);
     });
 
-    test('hurries a running backup, and starts beside its key index', () => {
+    test('cuts a running backup short, and starts while the key index is built', () => {
       const { queue, jobs } = start();
       queue.submit(backup('a'));
       queue.submit(maintain('a'), { urgent: true });

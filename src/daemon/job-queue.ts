@@ -1,9 +1,9 @@
 /**
  * Decides when each background job runs.
  *
- * Backups, maintenance and proofs lock their cluster in etcd, so two of them never run beside each
- * other on one cluster. Of two that wait, the backup starts first, because a late backup is worse
- * than late maintenance. The exception is the urgent cure of a cluster that accepts no writes.
+ * Backups, maintenance and proofs lock their cluster in etcd, so they never run concurrently on one cluster. If several
+ * are waiting, the backup starts first, because a late backup is worse than late maintenance. The exception is urgent
+ * NOSPACE recovery of a cluster that accepts no writes.
  */
 import { randomUUID } from 'node:crypto';
 import type { ProgressEvent } from '../context.ts';
@@ -28,7 +28,7 @@ export interface JobView {
 
 export interface Submitted<V extends Verb = Verb> {
   readonly id: string;
-  /** The result of the job, or why there is none. Never rejects. */
+  /** The job's result or error. Never rejects. */
   readonly done: Promise<JobResult<V> | WardenError>;
 }
 
@@ -39,24 +39,24 @@ export type Runner = (
     hurry: AbortSignal;
     progress: (event: ProgressEvent) => void;
     alive: () => void;
-    /** The job waits for a disk that does not answer. */
+    /** Reports that the job is blocked on a hung disk. */
     stuck: () => void;
   },
 ) => Promise<unknown>;
 
 const REMEMBERED = 100;
-/** Rounds of different clusters at a time: a round may wait long for a member that does not come back. */
+/** How many clusters may run a round concurrently. A round may wait a long time for a member that does not come back. */
 const MAINTENANCE_PLACES = 2;
-/** They share a process (runner.ts). One takes seconds, and with hundreds of clusters each is due every 15 minutes. */
+/** Doctor runs share a process (job-executor.ts). Each takes seconds, and there may be hundreds of clusters, each due every 15 minutes. */
 const EXAMINATION_PLACES = 4;
-/** An urgent round repeats every minute. Without this limit the backup might never start. */
+/** An urgent round is retried every minute. Without this limit, the backup might never start. */
 const OVERTAKEN_AT_MOST = 2;
-/** A slower job probably waits for a store. The next job of its lane may then start beside it. */
+/** A job that takes longer is probably waiting for a store. The next job in its lane may then start alongside it. */
 const PROMPT_MS: Readonly<Partial<Record<Lane, number>>> = { light: 10_000, examination: 60_000, copy: 5 * 60_000 };
-/** Limits the slow jobs of a lane, because each one is a process. */
+/** Limits the slow jobs per lane, because each one is a process. */
 const PASSED_AT_MOST = 3;
 
-/** A daemon that stops does not wait for these: they only look, or have no end. */
+/** A daemon that is stopping does not wait for these jobs: they are read-only or never finish. */
 const STOPPED_AT_ONCE: ReadonlySet<Verb> = new Set<Verb>(['doctor', 'others', 'record']);
 
 interface Entry extends JobView {
@@ -65,17 +65,17 @@ interface Entry extends JobView {
   endedAtMs: number | undefined;
   progress: ProgressEvent | undefined;
   outcome: Outcome | undefined;
-  /** Undefined after its end. */
+  /** Undefined once the job has finished. */
   job: JobRequest | undefined;
   readonly urgent: boolean;
   readonly onStep: ((step: string) => void) | undefined;
   readonly onProgress: ((event: ProgressEvent) => void) | undefined;
-  /** For a backup: urgent rounds of the same cluster that started while it waited. */
+  /** For a backup: how many urgent rounds of the same cluster started while it was waiting. */
   overtaken: number;
-  /** Both on the monotonic clock. */
+  /** This time and the next are on the monotonic clock. */
   startedMs: number;
   aliveMs: number;
-  /** It waits for a disk, so other jobs get its place. */
+  /** The job is blocked on a disk, so other jobs get its slot. */
   isStuck: boolean;
   readonly stop: AbortController;
   readonly hurry: AbortController;
@@ -100,9 +100,9 @@ export class JobQueue {
     afterwards: 1,
     copy: 1,
     light: 1,
-    // They mostly wait between two looks, and nothing may wait for them.
+    // These jobs mostly sleep between two probes, and must not delay other jobs.
     examination: EXAMINATION_PLACES,
-    // One for each cluster.
+    // One per cluster.
     record: Infinity,
     apart: 0,
   };
@@ -119,10 +119,9 @@ export class JobQueue {
   }
 
   /**
-   * @param options.urgent the cluster accepts no writes: start before a waiting backup, even if the
-   * lane is full
-   * @param options.onStep called when the job begins a step of its progress
-   * @param options.onProgress called for each message about the progress
+   * @param options.urgent the cluster accepts no writes: start before a waiting backup, even if the lane is full
+   * @param options.onStep called when the job starts a new step
+   * @param options.onProgress called for each progress event
    */
   submit<V extends Verb>(job: JobRequest & { readonly verb: V }, { urgent = false, onStep, onProgress }: SubmitOptions = {}): Submitted<V> {
     const { promise: ended, resolve: settle } = Promise.withResolvers<Outcome>();
@@ -159,7 +158,7 @@ export class JobQueue {
     return this.#entries.get(id);
   }
 
-  /** Queued and running jobs, then ended jobs, newest first. */
+  /** Returns queued and running jobs, then finished jobs, newest first. */
   list(): readonly JobView[] {
     const active = [...this.#entries.values()].filter(({ endedAtMs }) => endedAtMs === undefined);
     return [...active, ...this.#ended().toReversed()];
@@ -169,18 +168,18 @@ export class JobQueue {
     return this.#inState('running').length;
   }
 
-  /** The longest time since a running job last sent a message; 0 if no job runs. */
+  /** Returns the longest time since a running job last sent a message, or 0 if no job is running. */
   longestSilenceMs(): number {
     return Math.max(0, ...this.#inState('running').map(({ aliveMs }) => this.#clock.monotonicMs() - aliveMs));
   }
 
-  /** Sets how many backups run at a time, and how many of the heavy jobs that follow them. */
+  /** Sets the concurrency limit for backups, and for the heavy jobs that follow them. */
   setHeavyLimit(limit: number): void {
     this.#places.backup = this.#places.afterwards = Math.max(1, limit);
     this.#update();
   }
 
-  /** Drops the queued jobs, and resolves when no job runs any more. */
+  /** Drops the queued jobs, and resolves when no job is running anymore. */
   async close(): Promise<void> {
     this.#closed = true;
     for (const { verb, stop } of this.#inState('running'))
@@ -189,14 +188,14 @@ export class JobQueue {
     if (this.running > 0) await this.#idle.promise;
   }
 
-  /** Asks one job to stop, or drops it from the queue. */
+  /** Requests that one job stop, or drops it from the queue. */
   stopJob(id: string, reason: string): void {
     const entry = this.#entries.get(id);
     if (entry?.state === 'queued') this.#drop(entry);
     else entry?.stop.abort(new WardenError('interrupted', reason));
   }
 
-  /** Asks all running jobs to stop. */
+  /** Requests that all running jobs stop. */
   stop(reason: string): void {
     for (const { stop } of this.#inState('running')) stop.abort(new WardenError('interrupted', reason));
   }
@@ -220,9 +219,9 @@ export class JobQueue {
   }
 
   #startWaiting(): void {
-    // With many clusters, hundreds of jobs wait.
+    // With many clusters, hundreds of jobs may be waiting, so full lanes are cached.
     const full = new Set<Lane>();
-    // The sort is stable, so jobs of the same order start in the order of their submission.
+    // The sort is stable, so jobs with the same order start in submission order.
     for (const entry of this.#inState('queued').sort((a, b) => JOBS[a.verb].order - JOBS[b.verb].order)) {
       const { lane } = JOBS[entry.verb];
       if (!full.has(lane) && this.#placesTaken(lane) >= this.#places[lane]) full.add(lane);
@@ -236,9 +235,9 @@ export class JobQueue {
     return running.length - (lane === 'backup' ? passed : Math.min(PASSED_AT_MOST, passed));
   }
 
-  /** Whether the next job of the lane may start although this one still runs. */
+  /** Whether the next job in the lane may start although this job is still running. */
   #mayBePassed({ verb, progress, startedMs }: Entry): boolean {
-    // A backup that builds its key index has released the lock and needs no member any more.
+    // A backup that is building its key index has released the lock and no longer needs a member.
     if (verb === 'backup') return progress?.step === 'index';
     return this.#clock.monotonicMs() - startedMs >= (PROMPT_MS[JOBS[verb].lane] ?? Infinity);
   }
@@ -253,7 +252,7 @@ export class JobQueue {
     return rivals('queued').some((other) => other.verb === 'backup' && !(urgent && other.overtaken < OVERTAKEN_AT_MOST));
   }
 
-  /** Shortens jobs for which a backup or maintenance waits. The daemon completes their work later. */
+  /** Cuts short the jobs that a backup or maintenance is waiting for. The daemon completes their work later. */
   #makeWay(): void {
     const queued = this.#inState('queued');
     const backups = queued.filter(({ verb }) => verb === 'backup');
@@ -261,7 +260,7 @@ export class JobQueue {
     for (const { verb, cluster, hurry, stop } of this.#inState('running')) {
       if (verb === 'backup' && (noPlace || queued.some((other) => other.verb === 'maintain' && other.cluster === cluster))) hurry.abort();
       if (verb === 'prove' && backups.some((other) => other.cluster === cluster))
-        stop.abort(new WardenError('interrupted', 'a backup of the same cluster comes first; the proof is repeated after it'));
+        stop.abort(new WardenError('interrupted', 'a backup of the same cluster has priority; the proof will be retried after it'));
     }
   }
 
@@ -288,7 +287,7 @@ export class JobQueue {
     const stuck = (): void => {
       if (entry.isStuck) return;
       entry.isStuck = true;
-      // It need not wait for the store if another one has the backup.
+      // The job does not need to wait for this store if another store has the backup.
       hurry.abort();
       this.#update();
     };
@@ -307,7 +306,7 @@ export class JobQueue {
     entry.ended.abort();
     entry.state = outcome.ok ? 'done' : 'failed';
     entry.endedAtMs = this.#clock.now();
-    // The daemon remembers a hundred jobs, and already uses the answers of these.
+    // The daemon keeps the last hundred jobs. The results of these jobs have already been used, so they are dropped.
     const isShort = outcome.ok && isQuiet(entry.verb);
     entry.outcome = isShort ? { ok: true, result: undefined } : outcome;
     entry.job = undefined;
@@ -319,7 +318,7 @@ export class JobQueue {
   }
 }
 
-/** Not worth a word on the status page. */
+/** Whether jobs of this kind are too minor to show on the status page. */
 export function isQuiet(verb: Verb): boolean {
   const { lane } = JOBS[verb];
   return lane === 'light' || lane === 'examination';

@@ -1,4 +1,4 @@
-/** All background jobs. A new job is a row here, the module that does the work, and its result type. */
+/** The registry of all background jobs. A new job needs an entry here, the module that does the work, and a result type. */
 import { once } from 'node:events';
 import type { BackupRequest } from '../backup/backup.ts';
 import type { OthersRequest } from '../backup/other-clusters.ts';
@@ -12,7 +12,7 @@ import type { Store } from '../store/types.ts';
 import type { VerifyLevel } from '../verify/reread.ts';
 import type { VerifyLine } from '../verify/verify.ts';
 
-/** Each lane has its own limit, so a long job delays only the jobs of its own lane. */
+/** Each lane has its own concurrency limit, so a long job delays only the jobs in its own lane. */
 export type Lane = 'backup' | 'maintenance' | 'afterwards' | 'copy' | 'light' | 'examination' | 'record' | 'apart';
 
 interface Job {
@@ -21,7 +21,7 @@ interface Job {
   readonly order: number;
   /** The job locks its cluster in etcd, so no other exclusive job may run there at the same time. */
   readonly exclusive: boolean;
-  /** Loads the work with `import()`, because the idle daemon holds this table in memory. */
+  /** Loads the implementation with `import()`, because the idle daemon holds this table in memory. */
   readonly run: (request: never, context: JobContext) => Promise<unknown>;
 }
 
@@ -40,11 +40,11 @@ interface LookRequest extends ClusterRequest, OthersRequest {
 
 interface ProbeRequest extends ClusterRequest {
   readonly cluster: typeof NO_CLUSTER;
-  /** Of a local store. */
+  /** The directory of a local store. */
   readonly path: string;
 }
 
-/** In the request of a job that is not for one of the configured clusters. */
+/** The cluster name in the request of a job that is not for a particular cluster. */
 export const NO_CLUSTER = '';
 
 export const JOBS = {
@@ -103,10 +103,7 @@ export const JOBS = {
     lane: 'light',
     order: 0,
     exclusive: false,
-    /**
-     * `patienceMs`: how long to wait for the other stores after one has answered. Without it: for
-     * all.
-     */
+    /** `patienceMs` is how long to wait for the other stores once one has responded. By default, there is no timeout. */
     run: (request: ClusterRequest & { readonly patienceMs?: number }, context) =>
       withClusterStores(request, context, async (stores, cluster) => {
         const { surveyStores } = await import('../backup/survey.ts');
@@ -130,11 +127,11 @@ export const JOBS = {
     run: (request: ClusterRequest, context) =>
       withClusterStores(request, context, async (stores, { name }) => {
         const { sweepStores } = await import('../backup/sweep.ts');
-        // In the stores, a watched cluster is the business of its own machines.
+        // The hosts of a watched cluster sweep its stores themselves.
         return sweepStores(Object.hasOwn(context.config.clusters, name) ? stores : [], name, context);
       }),
   },
-  /** Runs as long as the daemon works for the cluster. */
+  /** Runs as long as the daemon is active for the cluster. */
   record: {
     lane: 'record',
     order: 0,
@@ -144,7 +141,7 @@ export const JOBS = {
       return recordChanges(request, context, ordinaryMs);
     },
   },
-  /** On a standby. */
+  /** Runs on a standby. */
   deliver: {
     lane: 'copy',
     order: 1,
@@ -169,7 +166,7 @@ export const JOBS = {
     exclusive: false,
     run: async ({ cluster, ...options }: DoctorRequest, context) => {
       const [{ examine }, { CHECKS }] = await Promise.all([import('../doctor/examine.ts'), import('../doctor/types.ts')]);
-      // The daemon judges backups itself, whenever something changes.
+      // The daemon evaluates backups itself whenever something changes.
       const checks = CHECKS.filter((check) => check !== 'backups');
       return examine(clusterOf(context.config, cluster), { ...options, by: 'schedule', checks }, context);
     },
@@ -180,7 +177,7 @@ export const JOBS = {
     exclusive: false,
     run: async (request: LookRequest, context) => (await import('../backup/other-clusters.ts')).surveyOthers(request, context),
   },
-  /** Not in the queue: a process that gets other jobs (shared-process.ts). */
+  /** Bypasses the queue. This is a process that hosts other jobs (shared-process.ts). */
   host: {
     lane: 'apart',
     order: 0,
@@ -189,7 +186,7 @@ export const JOBS = {
       if (!signal.aborted) await once(signal, 'abort');
     },
   },
-  /** Not in the queue: `disks.ts` starts it. */
+  /** Bypasses the queue. It is started by disk-monitor.ts. */
   probe: {
     lane: 'apart',
     order: 0,
@@ -200,7 +197,7 @@ export const JOBS = {
 
 export type Verb = keyof typeof JOBS;
 
-/** A verb with its request, as the daemon sends it to the process of the job. */
+/** A job kind and its request, as the daemon sends them to the job's process. */
 export type JobRequest = { [V in Verb]: { readonly verb: V; readonly request: Parameters<(typeof JOBS)[V]['run']>[0] } }[Verb];
 
 /** What the job sends back, as JSON. */
@@ -208,8 +205,7 @@ export type JobResult<V extends Verb> = Awaited<ReturnType<(typeof JOBS)[V]['run
 
 /** @throws WardenError */
 export function runJob({ verb, request }: JobRequest, context: JobContext): Promise<unknown> {
-  // The type of JobRequest pairs each verb with its own request, but TypeScript loses the pair when
-  // both are taken apart.
+  // JobRequest pairs each job kind with its own request type, but TypeScript loses the pairing on destructuring.
   const run: (request: never, context: JobContext) => Promise<unknown> = JOBS[verb].run;
   return run(request as never, context);
 }
@@ -224,7 +220,7 @@ function withClusterStores<Result>(
 }
 
 interface VerifyRequest extends ClusterRequest {
-  /** Ids of backups, or all backups of the cluster. */
+  /** Backup IDs, or all backups of the cluster. */
   readonly which: 'all' | readonly string[];
   readonly level: VerifyLevel;
   /** Verify the copies of this store only. */

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { NO_CLUSTER } from './jobs.ts';
 import { stateFile, type StateFile } from './state-files.ts';
 
-/** Names of the watched clusters. Without it, a restarted daemon would not miss one that has lost all its backups. */
+/** Persists the names of the watched clusters. Otherwise a restarted daemon would not notice a cluster that has lost all its backups. */
 export function knownClustersFile(stateDir: string): StateFile<readonly string[]> {
   return stateFile<readonly string[]>(join(stateDir, 'watched.json'), NO_CLUSTER, {
     empty: [],

@@ -11,7 +11,7 @@ const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
 const START = Date.parse('2026-11-22T12:00:00Z');
 
-/** Three members that agree, unless `terms` says otherwise. */
+/** Three members that agree, unless `terms` overrides that. */
 function led(leader: bigint, term: bigint, { terms = [term, term, term], clusterId = 0xc1n } = {}): ClusterView {
   const members = [1n, 2n, 3n].map((id, index) => {
     const member = seen(id, { leader });
@@ -20,12 +20,12 @@ function led(leader: bigint, term: bigint, { terms = [term, term, term], cluster
   return sightOf(members, { clusterId, leader });
 }
 
-describe('changes of the leader', () => {
+describe('leader changes', () => {
   let folder = '';
   beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'leaders-'))));
   const opened: LeaderChanges[] = [];
   afterEach(async () => {
-    // Each may still write to its memory, which would make the folder again.
+    // A pending state write would recreate the directory.
     await Promise.all(opened.splice(0).map((each) => each.close()));
     rmSync(folder, { recursive: true, force: true });
   });
@@ -42,7 +42,7 @@ describe('changes of the leader', () => {
       it,
       lines,
       move: () => (movedMs = clock.monotonicMs()),
-      /** One look a minute. */
+      /** Probes once a minute. */
       look: async (...views: ClusterView[]) => {
         for (const view of views) {
           it.observe(view);
@@ -54,7 +54,7 @@ describe('changes of the leader', () => {
     };
   }
 
-  test('are logged with both members, the terms and how many there were lately', async () => {
+  test('are logged with both members, the terms and the recent counts', async () => {
     const { it, look, lines, total } = await start();
     await look(led(1n, 5n), led(1n, 5n), led(2n, 9n), led(2n, 9n));
     expect(lines).toMatchObject([
@@ -64,7 +64,7 @@ describe('changes of the leader', () => {
     expect(it.counts()).toMatchObject({ hour: 1, day: 1, newest: { from: 'm1', to: 'm2', term: '9' } });
   });
 
-  test('are as many as the metrics of the members tell, also after a restart of the daemon', async () => {
+  test("are counted from the members' metrics, and the count survives a restart of the daemon", async () => {
     const { it, look, total } = await start(START, [undefined, 33, undefined]);
     await look(led(1n, 5n), led(2n, 60n), led(1n, 61n));
     expect(it.counts()).toMatchObject({ hour: 34, day: 34 });
@@ -73,36 +73,36 @@ describe('changes of the leader', () => {
     expect((await start(START + HOUR / 2)).it.counts()).toMatchObject({ hour: 34 });
   });
 
-  test('include the election of the same member', async () => {
+  test('include the re-election of the same member', async () => {
     const { look, lines } = await start();
     await look(led(1n, 5n), led(1n, 6n));
-    expect(lines).toMatchObject([{ message: 'the leader of etcd was elected again', fields: { before: 'm1', now: 'm1' } }]);
+    expect(lines).toMatchObject([{ message: 'the etcd leader was re-elected', fields: { before: 'm1', now: 'm1' } }]);
   });
 
-  test('are counted once when a look comes in the middle of an election', async () => {
+  test('are counted once when a probe happens during an election', async () => {
     const { it, look } = await start();
     await look(led(1n, 5n), led(2n, 5n), led(2n, 6n, { terms: [5n, 6n, 6n] }), led(2n, 6n));
     expect(it.counts()).toMatchObject({ day: 1, newest: { from: 'm1', to: 'm2' } });
   });
 
-  test('become a warning when the leadership keeps moving', async () => {
+  test('become a warning when the leader keeps changing', async () => {
     const { look, lines } = await start();
     await look(led(1n, 1n), led(2n, 2n), led(1n, 3n), led(2n, 4n), led(3n, 5n));
     expect(lines.map(({ level }) => level)).toEqual(['info', 'info', 'info', 'warn']);
     expect(lines.at(-1)?.message).toContain('etcd-warden doctor');
   });
 
-  test('are no trouble if maintenance moved the leader', async () => {
+  test('are not counted if maintenance transferred leadership', async () => {
     const { it, look, move, lines, total } = await start();
     await look(led(1n, 5n));
     move();
     await look(led(2n, 6n), led(3n, 7n));
-    expect(lines.map(({ message }) => message)).toEqual([expect.stringContaining('maintenance has moved'), 'etcd has a new leader']);
+    expect(lines.map(({ message }) => message)).toEqual([expect.stringContaining('maintenance transferred'), 'etcd has a new leader']);
     expect(await total()).toBe(1);
     expect(it.counts().day).toBe(1);
   });
 
-  test('are remembered after a restart, and found if they happened meanwhile', async () => {
+  test('survive a restart, and are detected if they happened while the daemon was down', async () => {
     const first = await start();
     await first.look(led(1n, 5n), led(2n, 6n));
     await first.it.close();

@@ -1,10 +1,10 @@
 /**
- * Follows which member of etcd leads, and how often that changed lately.
+ * Tracks which member is the etcd leader, and how often that has changed recently.
  *
- * A member reports the term of the last entry that it has applied (setTerm in etcd's server.go). A new
- * leader begins with an entry of its own, so a higher term always means a new election, even if the
- * same member won. It does not tell how many there were: candidates without success raise it too. So
- * the metrics of the members tell that, as in the doctor. Without metrics, each look counts one change.
+ * A member reports the term of the last entry that it has applied (setTerm in etcd's server.go). A new leader starts by
+ * appending an entry, so a higher term always means a new election, even if the same member won. The term does not show
+ * how many elections there were, because unsuccessful candidates also increase it. That count comes from the members'
+ * metrics, as in the doctor. Without metrics, each probe counts at most one change.
  */
 import { join } from 'node:path';
 import { asError } from '../errors.ts';
@@ -15,15 +15,15 @@ import type { ClusterContext } from './cluster-context.ts';
 import { isRecord, isTime, stateFile, type StateFile } from './state-files.ts';
 
 export interface LeaderChange {
-  /** When the daemon saw it, ms since 1970. */
+  /** When the daemon observed the change, in Unix milliseconds. */
   readonly atMs: number;
   readonly from: string;
-  /** The same as `from` if that member was elected again. */
+  /** The same as `from` if that member was re-elected. */
   readonly to: string;
   readonly term: string;
-  /** Maintenance moved the leader, so it is no sign of trouble. */
+  /** Maintenance transferred leadership, so the change does not indicate a problem. */
   readonly planned: boolean;
-  /** Changes since the look before. Absent = 1. */
+  /** The number of changes since the previous probe. Defaults to 1. */
   readonly times?: number | undefined;
 }
 
@@ -33,7 +33,7 @@ export interface LeaderMemory {
   readonly changes: readonly LeaderChange[];
 }
 
-/** Without those by maintenance. */
+/** Excludes leadership transfers by maintenance. */
 export interface LeaderCounts {
   readonly hour: number;
   readonly day: number;
@@ -42,9 +42,9 @@ export interface LeaderCounts {
 
 export interface LeaderContext extends Pick<ClusterContext, 'clock' | 'logger' | 'metrics'> {
   readonly memory: StateFile<LeaderMemory>;
-  /** When maintenance last asked a leader to hand over, on the monotonic clock. */
+  /** When maintenance last requested a leadership transfer, on the monotonic clock. */
   readonly movedMs: () => number | undefined;
-  /** Changes since the last call, by the metrics of the members. Undefined if they do not tell. */
+  /** Counts the changes since the last call from the members' metrics. Undefined if the metrics do not report them. */
   readonly countChanges?: ((view: ClusterView) => Promise<number | undefined>) | undefined;
 }
 
@@ -53,11 +53,11 @@ const NO_LEADERS: LeaderMemory = { last: undefined, changes: [] };
 const HOUR_MS = 60 * 60_000;
 const DAY_MS = 24 * HOUR_MS;
 const KEPT_MS = 7 * DAY_MS;
-/** Limits the state file. */
+/** Limits the size of the state file. */
 const MOST_CHANGES = 500;
-/** More changes in an hour than a restart of all members causes. */
+/** More changes per hour than a rolling restart causes. */
 const TROUBLE = 4;
-/** A look may have begun before a move took effect. */
+/** A probe may have started before a leadership transfer took effect. */
 const MOVE_MS = 10_000;
 
 export class LeaderChanges {
@@ -68,9 +68,9 @@ export class LeaderChanges {
   #saving: Promise<void> = Promise.resolve();
   #saveFailed = false;
   #isCounting = false;
-  /** Monotonic, like the next one. */
+  /** This time and the next are on the monotonic clock. */
   #lookedMs = -Infinity;
-  /** The move by maintenance that already explained a change. */
+  /** The leadership transfer by maintenance that has already explained a change. */
   #explainedMs: number | undefined;
 
   constructor(cluster: string, context: LeaderContext) {
@@ -78,12 +78,11 @@ export class LeaderChanges {
     this.#context = context;
   }
 
-  /** Reads the state folder. Call this before the first look. */
+  /** Loads the saved state. Call this before the first probe. */
   async open(): Promise<void> {
     const { memory, problem } = await this.#context.memory.read();
     this.#memory = memory;
-    if (problem !== undefined)
-      this.#context.logger.warn({ reason: problem, error: problem }, 'earlier changes of the leader are not known');
+    if (problem !== undefined) this.#context.logger.warn({ reason: problem, error: problem }, 'cannot load the history of leader changes');
   }
 
   observe(view: ClusterView): void {
@@ -95,9 +94,9 @@ export class LeaderChanges {
     const isPlanned = moved !== undefined && moved !== this.#explainedMs && moved >= this.#lookedMs - MOVE_MS;
     this.#lookedMs = clock.monotonicMs();
     const { last, changes } = this.#memory;
-    // After a long pause, the time of a change is unknown. Another cluster id means a restore.
+    // After a long pause, the time of a change is unknown. A different cluster ID means a restore.
     const isKnown = last !== undefined && last.clusterId === seen.clusterId && Math.abs(nowMs - last.seenMs) < DAY_MS;
-    // During an election, or from a member that lags behind.
+    // A lower term is reported during an election, or by a lagging member.
     if (isKnown && seen.term < BigInt(last.term) && !seen.certain) return;
     const next = { clusterId: seen.clusterId, leader: seen.leader, term: String(seen.term), seenMs: nowMs };
     if (isKnown && seen.term > BigInt(last.term)) {
@@ -108,15 +107,15 @@ export class LeaderChanges {
       void this.#count(view, change, last.term);
       return;
     }
-    // The next count begins here.
+    // This sets the baseline for the next count.
     if (!this.#isCounting) void this.#count(view);
-    // In the middle of an election, the new leader is known before its term. The next look counts it.
+    // During an election, the new leader is known before its term. The next probe counts the change.
     if (isKnown && seen.term === BigInt(last.term)) this.#memory = { last: { ...last, seenMs: nowMs }, changes };
     else this.#memory = { last: next, changes };
     if (!isKnown || Math.abs(nowMs - this.#savedMs) >= HOUR_MS) this.#save(nowMs);
   }
 
-  /** Without `change`, this is the first look. */
+  /** Without `change`, this is the first probe. */
   async #count(view: ClusterView, change?: LeaderChange, before = ''): Promise<void> {
     const { countChanges: count, clock } = this.#context;
     this.#isCounting = true;
@@ -143,12 +142,12 @@ export class LeaderChanges {
     const { hour, day } = this.counts();
     const fields = { before: from, now: to, terms: `${before} to ${term}`, lastHour: hour, lastDay: day };
     if (planned) {
-      logger.info(fields, 'maintenance has moved the leadership of etcd, because it defragments the leader last');
+      logger.info(fields, 'maintenance transferred etcd leadership, because it defragments the leader last');
       return;
     }
     metrics.add('etcd_warden_etcd_leader_changes_total', { cluster: this.#cluster }, times);
-    if (hour >= TROUBLE) logger.warn(fields, 'the leadership of etcd keeps moving; `etcd-warden doctor` looks for the cause');
-    else logger.info(fields, from === to ? 'the leader of etcd was elected again' : 'etcd has a new leader');
+    if (hour >= TROUBLE) logger.warn(fields, 'the etcd leader keeps changing; run `etcd-warden doctor` to find the cause');
+    else logger.info(fields, from === to ? 'the etcd leader was re-elected' : 'etcd has a new leader');
   }
 
   #save(nowMs: number): void {
@@ -159,15 +158,16 @@ export class LeaderChanges {
       .then(() => memory.write(state))
       .then(() => void (this.#saveFailed = false))
       .catch((error: unknown) => {
-        if (!this.#saveFailed) logger.warn({ error: asError(error) }, 'changes of the leader are not saved; a restart forgets them');
+        if (!this.#saveFailed)
+          logger.warn({ error: asError(error) }, 'cannot save the history of leader changes; it will be lost on restart');
         this.#saveFailed = true;
       });
   }
 }
 
-/** `certain`: the leader says so itself. */
+/** `certain` means that the leader itself confirms its leadership. */
 function leaderIn(view: ClusterView): { clusterId: string; leader: string; term: bigint; certain: boolean } | undefined {
-  // A learner keeps naming a dead leader.
+  // A learner keeps reporting a dead leader.
   const voters = view.members.flatMap(({ status, learner }) => (status === undefined || learner || status.leader === 0n ? [] : [status]));
   const newest = voters.toSorted((a, b) => Number(b.raftTerm - a.raftTerm))[0];
   if (newest === undefined) return undefined;

@@ -1,4 +1,4 @@
-/** Decides whether this daemon works for a cluster. Its daemons elect one of them through etcd. */
+/** Decides whether this daemon is active for a cluster or a standby. The daemons of a cluster use leader election through etcd. */
 import type { ClusterConfig } from '../config/types.ts';
 import { asError } from '../errors.ts';
 import type { Coordination } from '../etcd/coordination.ts';
@@ -6,9 +6,9 @@ import type { Leadership as Elected } from '../etcd/election.ts';
 import type { Logger } from '../telemetry/logger.ts';
 
 /**
- * `leader`: this daemon was elected. `standby`: another daemon was elected and does the work.
- * `alone`: no election is possible, because coordination is off, quorum is lost or NOSPACE is
- * armed. Then each daemon works, because two backups are better than none.
+ * `leader`: this daemon was elected. `standby`: another daemon was elected and does the work. `alone`: no election is
+ * possible, because coordination is disabled, quorum is lost or the NOSPACE alarm is active. Every daemon is then
+ * active, because two backups are better than none.
  */
 export type ElectionState =
   | { readonly role: 'leader' }
@@ -22,15 +22,15 @@ export function worksHere(state: LeadershipState | undefined): boolean {
   return state !== undefined && state.role !== 'standby';
 }
 
-/** @returns a function that resigns, so that a standby takes over at once; it never rejects */
+/** @returns a function that resigns, so that a standby takes over immediately; it never rejects */
 export type StartLeadership = (
   cluster: ClusterConfig,
   logger: Logger,
-  /** Called with the first state, and with each new one. */
+  /** Called with the initial state and on every change. */
   onChange: (state: ElectionState) => void,
 ) => () => Promise<void>;
 
-/** To resign, the daemon writes to etcd. Without quorum that fails, but the lease expires anyway. */
+/** Resigning writes to etcd. Without quorum that fails, but the lease expires anyway. */
 const RESIGN_MS = 2_000;
 
 export const startLeadership: StartLeadership = (cluster, logger, onChange) => {
@@ -44,7 +44,7 @@ export const startLeadership: StartLeadership = (cluster, logger, onChange) => {
 
   function become(elected: Elected): void {
     const state: ElectionState = elected.role === 'unknown' ? { role: 'alone', reason: elected.reason } : elected;
-    // The reason of `alone` may differ at each poll. That is not a change.
+    // The reason for `alone` may differ from poll to poll. That is not a change.
     const key = state.role === 'standby' ? `standby ${state.leader}` : state.role;
     if (stopped || key === known) return;
     known = key;
@@ -53,7 +53,7 @@ export const startLeadership: StartLeadership = (cluster, logger, onChange) => {
 
   const opened = (async (): Promise<void> => {
     try {
-      // The client of etcd is the largest package of the daemon, so only a coordinated cluster loads it.
+      // The etcd client is the daemon's largest dependency, so it is loaded only for a coordinated cluster.
       const [{ openCoordination }, { accessOf }] = await Promise.all([import('../etcd/coordination.ts'), import('../etcd/access.ts')]);
       coordination = openCoordination(accessOf(cluster), { keyPrefix: cluster.keyPrefix, logger });
       if (!stopped) coordination.campaign('daemon').onChange(become);

@@ -47,7 +47,7 @@ function maintenance(part: Partial<MaintenanceConfig> = {}, options: { startMs?:
     await settle();
     return at;
   };
-  /** As the scheduler does: looks, and sleeps half a minute at the most. */
+  /** Imitates the scheduler: ticks, and sleeps for at most half a minute. */
   const pass = async (minutes: number): Promise<void> => {
     const end = clock.monotonicMs() + minutes * MINUTE;
     while (clock.monotonicMs() < end) {
@@ -78,7 +78,7 @@ function maintenance(part: Partial<MaintenanceConfig> = {}, options: { startMs?:
   };
 }
 
-describe('a round of maintenance starts', () => {
+describe('a maintenance round starts', () => {
   test('at each slot of the schedule, but not when the daemon starts', async () => {
     const { pass, jobs, end, tick } = maintenance();
     expect(await tick()).toBe(Date.parse('2026-11-22T12:10:00Z'));
@@ -93,7 +93,7 @@ describe('a round of maintenance starts', () => {
     expect(jobs.started).toHaveLength(2);
   });
 
-  test('only after the previous round has ended', async () => {
+  test('only after the previous round has finished', async () => {
     const { pass, count, end } = maintenance();
     await pass(35);
     expect(count()).toBe(1);
@@ -104,7 +104,7 @@ describe('a round of maintenance starts', () => {
     expect(count()).toBe(2);
   });
 
-  test('again at once after the backup that a cure without a member needs, and takes no second one within five minutes', async () => {
+  test('again immediately after the backup that NOSPACE recovery needs while a member is down, and takes no second backup within five minutes', async () => {
     const { it, tick, pass, count, end, saved } = maintenance({ schedule: OFF });
     it.observed(NO_SPACE);
     await tick();
@@ -154,7 +154,7 @@ describe('a round of maintenance starts', () => {
     expect(count()).toBe(2);
   });
 
-  test('when the planner wants to be asked again, and no sooner', async () => {
+  test('when the planner wants to run again, and no sooner', async () => {
     const { it, tick, pass, count, end } = maintenance({ schedule: OFF });
     it.observed(FULL);
     await tick();
@@ -170,7 +170,7 @@ describe('a round of maintenance starts', () => {
     expect(count()).toBe(3);
   });
 
-  test('again after an error, with growing delays, but only while a threshold is crossed', async () => {
+  test('again after an error, with backoff, but only while a threshold is crossed', async () => {
     const { it, tick, pass, count, end, lines } = maintenance({ schedule: OFF });
     it.observed(FULL);
     await tick();
@@ -188,12 +188,12 @@ describe('a round of maintenance starts', () => {
     expect(at).toEqual([0.5, 1, 2, 4]);
     expect(lines.filter(({ level, message }) => level === 'warn' && message.startsWith('maintenance failed'))).toHaveLength(1);
     it.observed(QUIET);
-    await end(new WardenError('unreachable', 'no member answers'));
+    await end(new WardenError('unreachable', 'no member responds'));
     await pass(60);
     expect(count()).toBe(5);
   });
 
-  test('again after a refusal that passes, with growing delays, but not after a lasting one', async () => {
+  test('again after a transient refusal, with backoff, but not after a permanent one', async () => {
     const { it, tick, pass, count, end } = maintenance({ schedule: OFF });
     it.observed(FULL);
     await tick();
@@ -210,7 +210,7 @@ describe('a round of maintenance starts', () => {
     expect(count()).toBe(3);
   });
 
-  test('soon after a failed round, because the planner says how long to wait', async () => {
+  test('soon after a failed round, because the planner determines how long to wait', async () => {
     const { it, tick, pass, count, end, lines } = maintenance({ schedule: OFF });
     it.observed(FULL);
     await tick();
@@ -238,7 +238,7 @@ describe('a round of maintenance starts', () => {
     expect(lines.filter(({ level }) => level !== 'info' && level !== 'debug')).toEqual([]);
   });
 
-  test('again after a person has ended its job', async () => {
+  test('again after an operator has stopped its job', async () => {
     const { it, tick, pass, count, end } = maintenance({ schedule: OFF });
     it.observed(FULL);
     await tick();
@@ -269,9 +269,9 @@ describe('the daemon', () => {
     expect(count()).toBe(0);
   });
 
-  test('waits a random moment if no election is possible, as under NOSPACE', async () => {
+  test('waits for a random delay if no election is possible, as under NOSPACE', async () => {
     const { it, lead, tick, clock, jobs } = maintenance();
-    lead({ role: 'alone', reason: 'NOSPACE is armed' });
+    lead({ role: 'alone', reason: 'the NOSPACE alarm is active' });
     it.observed(NO_SPACE);
     expect(await tick()).toBe(START + 2_500);
     expect(jobs.started).toEqual([]);
@@ -280,7 +280,7 @@ describe('the daemon', () => {
     expect(jobs.started.map(({ job }) => job.request)).toMatchObject([{ elected: false }]);
   });
 
-  test('does not wait if coordination is off', async () => {
+  test('does not wait if coordination is disabled', async () => {
     const { it, lead, tick, count } = maintenance({}, { coordinate: false });
     lead({ role: 'alone', reason: 'coordination is off' });
     it.observed(FULL);
@@ -299,7 +299,7 @@ describe('the daemon', () => {
     expect(count()).toBe(0);
   });
 
-  test('does nothing while maintenance is off, until a reload turns it on', async () => {
+  test('does nothing while maintenance is disabled, until a reload enables it', async () => {
     const { it, make, pass, tick, count } = maintenance({ enabled: false });
     it.observed(FULL);
     await pass(30);
@@ -309,7 +309,7 @@ describe('the daemon', () => {
     expect(count()).toBe(1);
   });
 
-  test('asks again after a reload with other thresholds, but not with the same ones', async () => {
+  test('requests another round after a reload only if the thresholds have changed', async () => {
     const { it, make, pass, tick, count, end } = maintenance({ schedule: OFF });
     it.observed(FULL);
     await tick();
@@ -324,7 +324,7 @@ describe('the daemon', () => {
 });
 
 describe('NOSPACE', () => {
-  test('starts a round at once, before a waiting backup', async () => {
+  test('starts a round immediately, before a waiting backup', async () => {
     const { it, tick, queue, jobs, said } = maintenance();
     const backup = (cluster: string) => ({ verb: 'backup', request: { cluster, acceptCluster: false, onNewGeneration: 'open' } }) as const;
     queue.submit(backup('other'));
@@ -332,7 +332,7 @@ describe('NOSPACE', () => {
     it.observed(NO_SPACE);
     await tick();
     expect(jobs.verbs()).toEqual(['backup', 'maintain']);
-    expect(said('NOSPACE is armed')).toBe(true);
+    expect(said('the NOSPACE alarm is active')).toBe(true);
   });
 
   test('starts a round every minute, even without a schedule and with an unset clock', async () => {
@@ -353,7 +353,7 @@ describe('NOSPACE', () => {
 
   test('and CORRUPT are logged each time that they appear', () => {
     const { it, lines } = maintenance();
-    const shouts = (): number => lines.filter(({ level, message }) => level === 'error' && message.startsWith('CORRUPT')).length;
+    const shouts = (): number => lines.filter(({ level, message }) => level === 'error' && message.startsWith('the CORRUPT alarm')).length;
     it.observed({ ...QUIET, corrupt: true });
     it.observed({ ...QUIET, corrupt: true });
     expect(shouts()).toBe(1);
@@ -419,7 +419,7 @@ describe('the results', () => {
     expect(await metric('etcd_warden_maintenance_last_timestamp_seconds{')).toHaveLength(2);
     it.observed({ ...FULL, crossed: ['free m1'] });
     await tick();
-    // Nothing is refused where everything is done.
+    // `done` does not count as a refusal.
     await end(refused('cooldown', { refusals: [refusal('cooldown'), refusal('done')] }));
     expect(await metric('etcd_warden_maintenance_refused{')).toEqual(['etcd_warden_maintenance_refused{cluster="prod",rule="cooldown"} 1']);
   });
@@ -486,7 +486,7 @@ describe('the results', () => {
     expect(await overdue()).toEqual(['etcd_warden_defrag_overdue{cluster="prod"} 0']);
   });
 
-  test('include a new look at the members', async () => {
+  test('trigger a new probe of the members', async () => {
     const { it, tick, end, observed } = maintenance();
     it.observed(FULL);
     await tick();

@@ -1,7 +1,7 @@
 /**
- * Decides when the daemon asks for a round of maintenance: at the slots of the schedule, when a
- * threshold is crossed, when etcd has run out of space, and when the reasons of the last refusal
- * may have gone. The planner in the job looks at the cluster again, and decides what to do.
+ * Decides when the daemon requests a maintenance round: at the scheduled slots, when a threshold is crossed, when etcd
+ * has run out of space, and when the reasons for the last refusal may no longer apply. The planner in the job probes
+ * the cluster again and decides what to do.
  */
 import type { ClusterConfig } from '../config/types.ts';
 import { asError, WardenError } from '../errors.ts';
@@ -14,35 +14,35 @@ import { recordRound, recordRoundError, summaryOf, type RoundSummary } from './j
 import { clockIsSet, slotsOf, type Slots } from './slots.ts';
 import type { ClusterSignals } from './observer.ts';
 
-/** Why the daemon asks for a round. */
+/** Why the daemon requests a round. */
 type Cause = 'schedule' | 'threshold' | 'no-space' | 'again' | 'retry';
 
-/** Times are ms since 1970. */
+/** Times are in Unix milliseconds. */
 export interface MaintenanceStatus {
   readonly enabled: boolean;
-  /** Undefined until the daemon has seen the members. */
+  /** Undefined until the daemon has probed the members. */
   readonly signals: ClusterSignals | undefined;
   readonly running:
     | { readonly sinceMs: number; readonly cause: string; readonly step: string | undefined; readonly subject: string | undefined }
     | undefined;
-  /** The next round comes no later than this. Undefined = when a threshold is crossed. */
+  /** The next round starts no later than this. If undefined, it starts when a threshold is crossed. */
   readonly nextMs: number | undefined;
   readonly last: (RoundSummary & { readonly atMs: number; readonly cause: string }) | undefined;
-  /** Set if the last round ended before it had a plan. */
+  /** Set if the last round failed before it had a plan. */
   readonly error: Failure | undefined;
 }
 
-/** Without an election, two daemons may want to start. The random delay lets one of them be first. */
+/** Without an election, two daemons may start a round together. The jitter lets one of them go first. */
 const NOT_ELECTED_JITTER_MS = 5_000;
-/** While NOSPACE is armed, the cluster accepts no writes, so the daemon tries often. */
+/** While the NOSPACE alarm is active, the cluster accepts no writes, so the daemon retries often. */
 const NO_SPACE_INTERVAL_MS = 60_000;
-/** A backup that the cure waits for may fail again and again. */
+/** Rate-limits the backup that NOSPACE recovery waits for, which may fail repeatedly. */
 const SAVE_INTERVAL_MS = 5 * 60_000;
-/** The planner may name a time that has passed when its answer arrives. */
+/** The time that the planner returns may already have passed when the result arrives. */
 const SOONEST_MS = 10_000;
 const FIRST_RETRY_MS = 30_000;
 const LONGEST_RETRY_MS = 10 * 60_000;
-/** These refusals end when other work has finished. The planner cannot say when, so ask again. */
+/** These refusals clear when other work finishes. The planner cannot predict when, so the daemon retries. */
 const PASSING: ReadonlySet<Rule> = new Set<Rule>([
   'lock-elsewhere',
   'own-read',
@@ -61,27 +61,27 @@ const PASSING: ReadonlySet<Rule> = new Set<Rule>([
 
 export class Maintenance {
   readonly #context: ClusterContext;
-  /** Called after a round, to look at the members again. */
+  /** Called after a round, to probe the members again. */
   readonly #ended: () => void;
-  /** Takes a backup now. Resolves when it has ended, whatever the result. */
+  /** Takes a backup now. Resolves when it has finished, whatever the result. */
   readonly #save: () => Promise<unknown>;
   #config: ClusterConfig;
   #slots: Slots | undefined;
   /** Infinity until the first tick, so that no slot is due at the start. */
   #slotMs = Infinity;
   #signals: ClusterSignals | undefined;
-  /** The reasons for which the daemon has already asked for a round. */
+  /** The reasons for which the daemon has already requested a round. */
   #handled: ReadonlySet<string> = new Set();
-  /** When the planner wants to be asked again. */
+  /** When the planner wants to run again. */
   #againMs = Infinity;
-  /** Monotonic, like the next four. */
+  /** This time and the next four are on the monotonic clock. */
   #retryMs = Infinity;
   #endedMs = -Infinity;
   #savedMs = -Infinity;
   #leaderMovedMs: number | undefined;
   #pending: { readonly cause: Cause; readonly startMs: number } | undefined;
   #run: { readonly job: string; readonly sinceMs: number; readonly cause: Cause; readonly done: Promise<void> } | undefined;
-  /** Rounds in a row without success, for a reason that passes. */
+  /** Consecutive rounds that did not succeed for a transient reason. */
   #attempts = 0;
   #last: MaintenanceStatus['last'];
   #error: Failure | undefined;
@@ -100,20 +100,23 @@ export class Maintenance {
     if (isSame) return;
     this.#slots = slotsOf(config.maintenance.schedule);
     this.#slotMs = Infinity;
-    // The planner may decide otherwise with the new settings.
+    // The planner may decide differently with the new settings.
     this.#handled = new Set();
     this.#againMs = Infinity;
     this.#context.metrics.remove('etcd_warden_maintenance_next_timestamp_seconds', { cluster: config.name });
   }
 
-  /** Called after each look at the cluster. */
+  /** Called after each probe of the cluster. */
   observed(signals: ClusterSignals): void {
     const { logger, wake } = this.#context;
     const before = this.#signals;
     if (signals.corrupt && before?.corrupt !== true)
-      logger.error({}, 'CORRUPT is armed: members have different data; maintenance stops until a person has repaired the cluster');
-    if (signals.noSpace && before?.noSpace !== true) logger.error({}, 'NOSPACE is armed: etcd accepts no writes');
-    if (!signals.noSpace && before?.noSpace === true) logger.info({}, 'NOSPACE is no longer armed');
+      logger.error(
+        {},
+        'the CORRUPT alarm is active: members have different data; maintenance is suspended until an operator has repaired the cluster',
+      );
+    if (signals.noSpace && before?.noSpace !== true) logger.error({}, 'the NOSPACE alarm is active: etcd accepts no writes');
+    if (!signals.noSpace && before?.noSpace === true) logger.info({}, 'the NOSPACE alarm has cleared');
     this.#signals = signals;
     // A reason that disappears and comes back needs a new round.
     const reasons = reasonsIn(signals);
@@ -129,7 +132,7 @@ export class Maintenance {
     this.#measure();
     if (stopping.aborted || !this.#config.maintenance.enabled) return Infinity;
     if (!worksHere(leadership())) {
-      // If this daemon is elected later, it starts with a round for everything that it sees then.
+      // If this daemon is elected later, it starts with a round for all signals at that time.
       this.#handled = new Set();
       this.#pending = undefined;
       return this.#slotMs;
@@ -167,7 +170,7 @@ export class Maintenance {
     };
   }
 
-  /** When a round last moved the leader, on the monotonic clock. */
+  /** When a round last transferred leadership, on the monotonic clock. */
   get leaderMovedMs(): number | undefined {
     return this.#leaderMovedMs;
   }
@@ -198,7 +201,7 @@ export class Maintenance {
     this.#againMs = Infinity;
     this.#retryMs = Infinity;
     if (signals !== undefined) this.#handled = reasonsIn(signals);
-    logger[cause === 'schedule' ? 'debug' : 'info']({ cause, crossed: signals?.crossed ?? [] }, 'maintenance starts');
+    logger[cause === 'schedule' ? 'debug' : 'info']({ cause, crossed: signals?.crossed ?? [] }, 'maintenance started');
     const request = { cluster: this.#config.name, work: { kind: 'routine' }, elected } as const;
     const onStep = (step: string): void => {
       if (step === 'move-leader') this.#leaderMovedMs = clock.monotonicMs();
@@ -233,7 +236,7 @@ export class Maintenance {
     if (againMs !== undefined) this.#againMs = Math.max(againMs, nowMs + SOONEST_MS);
     const isPassing = outcome === 'refused' && refusals.some(({ rule }) => PASSING.has(rule));
     this.#attempts = isPassing ? this.#attempts + 1 : 0;
-    // After a failed round, the planner says how long to leave the cluster alone. So ask it soon.
+    // After a failed round, the planner determines how long to back off, so run it again soon.
     if (isPassing || outcome === 'failed') this.#retryLater(Math.max(1, this.#attempts));
     if (refusals.some(({ rule }) => rule === 'not-saved')) this.#saveFirst();
     const fields = {
@@ -243,25 +246,25 @@ export class Maintenance {
     };
     const isRepeated = before?.outcome === outcome && rulesIn(before) === rulesIn(round);
     if (outcome === 'failed')
-      logger.error({ ...fields, error: failure }, 'maintenance stopped after an unexpected result; the daemon will try again later');
+      logger.error({ ...fields, error: failure }, 'maintenance stopped after an unexpected result; the daemon will retry later');
     else if (outcome === 'refused' && !isRepeated) logger.warn(fields, LOG_MESSAGES.maintenanceRefused);
-    else logger[actions.length > 0 ? 'info' : 'debug'](fields, 'maintenance has ended');
+    else logger[actions.length > 0 ? 'info' : 'debug'](fields, 'maintenance finished');
   }
 
-  /** Without this backup, the cure freezes no member while another one is down. */
+  /** Without this backup, NOSPACE recovery does not pause a member while another member is down. */
   #saveFirst(): void {
     const { clock, logger, wake } = this.#context;
     if (clock.monotonicMs() - this.#savedMs < SAVE_INTERVAL_MS || this.#config.backup.stores.length === 0) return;
     this.#savedMs = clock.monotonicMs();
-    logger.info({}, 'the cure of NOSPACE waits for a backup, which the daemon takes now');
+    logger.info({}, 'NOSPACE recovery needs a backup, which the daemon is taking now');
     void this.#save().then(() => {
-      // A round that waits for the end of the backup sees it.
+      // A round that is already waiting for the backup to finish will find it.
       if (this.#run === undefined) this.#againMs = 0;
       wake();
     });
   }
 
-  /** Scheduled rounds come again anyway. A round for a crossed threshold must not wait that long. */
+  /** Scheduled rounds recur anyway, but a round for a crossed threshold must not wait that long. */
   #retryLater(attempt: number): void {
     const { clock, random } = this.#context;
     if (this.#signals === undefined || reasonsIn(this.#signals).size === 0) return;
@@ -271,7 +274,7 @@ export class Maintenance {
   #failed(error: WardenError): void {
     const { clock, logger, metrics } = this.#context;
     if (error.code === 'interrupted') {
-      // Either the daemon is stopping, or a person ended only this job.
+      // Either the daemon is stopping, or an operator stopped only this job.
       this.#retryLater(1);
       return;
     }
@@ -280,7 +283,7 @@ export class Maintenance {
     this.#error = failureAt(clock.now(), error);
     this.#attempts += 1;
     this.#retryLater(this.#attempts);
-    logger[isRepeated ? 'debug' : 'warn']({ error }, 'maintenance failed; the daemon will try again');
+    logger[isRepeated ? 'debug' : 'warn']({ error }, 'maintenance failed; the daemon will retry');
   }
 
   #progress() {

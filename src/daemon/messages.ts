@@ -1,11 +1,11 @@
 /**
- * The messages between the daemon and the process of a job. Both have the same version, or the job refuses to start: after
- * an upgrade, the old daemon starts jobs of the new version until it is restarted.
+ * The IPC messages between the daemon and a job's process. The job refuses to start unless both have the same version:
+ * after an upgrade, the old daemon starts jobs of the new version until it is restarted.
  */
 import type { ProgressEvent } from '../context.ts';
 import type { JobRequest } from './jobs.ts';
 
-/** Never change the form of `error`: the daemon of another version reads it too. */
+/** Never change the shape of `error`: daemons of other versions read it too. */
 export type ChildMessage =
   | { readonly type: 'progress'; readonly event: ProgressEvent }
   | {
@@ -20,25 +20,25 @@ export type ChildMessage =
       readonly code: string;
       readonly message: string;
       readonly hint?: string | undefined;
-      /** The program on the disk has another version than the daemon. */
+      /** Set if the version of the installed binary differs from the daemon's. */
       readonly replaced?: true;
     }
-  /** From one of the jobs that share the process. */
+  /** Wraps a message from one of the jobs that share the process. */
   | { readonly type: 'from'; readonly id: string; readonly message: ChildMessage };
 
 export interface StartMessage {
   readonly type: 'start';
-  /** Of the daemon. Old ones did not send it. */
+  /** The daemon's version. Old daemons did not send it. */
   readonly version?: string;
   readonly job: JobRequest;
-  /** From `packConfig`. It contains secrets, so it must not reach a file or the command line. */
+  /** The output of `packConfig`. It contains secrets, so it must not reach a file or the command line. */
   readonly configuration: string;
   readonly environment: Readonly<Record<string, string>>;
 }
 
 /**
- * `hurry`: other jobs wait for this one. `hangs`: the disks of these folders do not answer. `to`: a message for one of the jobs that
- * share the process.
+ * `hurry`: other jobs are waiting for this job. `hangs`: the disks of these directories are not responding. `to`: a
+ * message for one of the jobs that share the process.
  */
 export type ParentMessage =
   | StartMessage

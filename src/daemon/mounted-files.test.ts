@@ -21,7 +21,7 @@ function cluster(encryptionConfig?: string): MountedCluster {
   };
 }
 
-/** As the kernel writes it. */
+/** Formats a mountinfo line as the kernel does. */
 function mount(path: string, isDeleted = false): string {
   return `712 690 8:1 ${path}${isDeleted ? '//deleted' : ''} ${path} ro,relatime - ext4 /dev/sda1 rw`;
 }
@@ -48,7 +48,7 @@ function node() {
 
 const rotated = [mount('/'), mount(`${PKI}/client.crt`, true), mount(`${PKI}/client.key`, true)];
 
-test('the container ends when a certificate was deleted on the node, but not before the member shows a new one', async () => {
+test('the container exits when a certificate was deleted on the node, but not before the member presents a new one', async () => {
   const { state, look } = node();
   expect(await look()).toBeUndefined();
   state.mounts = rotated;
@@ -59,7 +59,7 @@ test('the container ends when a certificate was deleted on the node, but not bef
   expect(await look()).toBe(`${PKI}/client.crt was replaced on the node, and this container still sees the old file`);
 });
 
-test('a deleted certificate that has expired ends the container too', async () => {
+test('the container also exits when a deleted certificate has expired', async () => {
   const { state, look, expire } = node();
   await look();
   state.mounts = rotated;
@@ -67,7 +67,7 @@ test('a deleted certificate that has expired ends the container too', async () =
   expect(await look()).toContain('was replaced on the node');
 });
 
-test('a member that renews only its own certificate ends nothing', async () => {
+test('the container keeps running when a member renews only its own certificate', async () => {
   const { state, clock, look } = node();
   await look();
   state.shown = 'other names';
@@ -77,7 +77,7 @@ test('a member that renews only its own certificate ends nothing', async () => {
   expect(await look()).toBeUndefined();
 });
 
-test('a replaced encryption configuration ends the container at once', async () => {
+test('the container exits immediately when the encryption configuration is replaced', async () => {
   const { state, look } = node();
   const path = '/var/lib/rancher/k3s/server/cred/my config.json';
   state.mounts = [mount(path.replace(' ', String.raw`\040`))];
@@ -86,7 +86,7 @@ test('a replaced encryption configuration ends the container at once', async () 
   expect(await look(cluster(path))).toContain(`${path} was replaced`);
 });
 
-test('members are asked once an hour, and never where the files are ordinary ones', async () => {
+test('members are probed once an hour, and never if the files are not individual mounts', async () => {
   const { state, clock, look, handshakes } = node();
   for (const ms of [0, HOUR / 2, HOUR]) {
     clock.ms = ms;

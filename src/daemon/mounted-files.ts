@@ -1,9 +1,11 @@
 /**
- * On the nodes of Kubernetes, the certificates of etcd are mounted into the container one by one. When such a file is deleted and written
- * anew, as after `k3s certificate rotate`, the mount goes on to show the old one. Only a new container gets the new file, so the daemon ends.
+ * On Kubernetes nodes, the etcd certificates are mounted into the container as individual files. When such a file is
+ * deleted and recreated, as by `k3s certificate rotate`, the mount keeps showing the old file. Only a new container
+ * gets the new file, so the daemon exits.
  *
- * It must not end too early: container runtimes create a folder in place of a missing file, and k3s could not write its certificate then.
- * k3s and RKE2 renew all certificates of etcd together. So the new files are there when the member shows another certificate than before.
+ * It must not exit too early: container runtimes create a directory in place of a missing file, and k3s could then not
+ * write its certificate. k3s and RKE2 renew all etcd certificates together, so the new files exist once the member
+ * presents a different certificate.
  */
 import type { ClusterConfig } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
@@ -14,28 +16,28 @@ export type MountedCluster = Pick<ClusterConfig, 'name' | 'endpoints' | 'dialTim
 
 export interface MountedFilesPorts {
   readonly mounts: () => Promise<readonly Mount[]>;
-  /** Identifies the certificate that the member shows. Undefined if it shows none now. */
+  /** Returns the fingerprint of the certificate that the member presents, or undefined if it currently presents none. */
   readonly shown: (cluster: MountedCluster, signal: AbortSignal) => Promise<string | undefined>;
   readonly hasExpired: (certFile: string) => Promise<boolean>;
   readonly monotonicMs: () => number;
 }
 
-/** etcd logs each of these handshakes as refused, because they send no client certificate. */
+/** etcd logs each of these handshakes as rejected, because they send no client certificate. */
 const HANDSHAKE_EVERY_MS = 60 * 60_000;
 
 export class MountedFiles {
   readonly #ports: MountedFilesPorts;
-  /** What the members showed while all files were there, by cluster. */
+  /** Per cluster: the certificate that the member presented while all files existed. */
   readonly #before = new Map<string, { readonly shown: string; readonly atMs: number }>();
 
   constructor(ports: Partial<MountedFilesPorts> = {}) {
     this.#ports = { mounts: readMounts, shown: shownByMember, hasExpired, monotonicMs: () => performance.now(), ...ports };
   }
 
-  /** @returns why this container must end; undefined = it need not */
+  /** @returns why this container must exit, or undefined if it can keep running */
   async look(clusters: readonly MountedCluster[], signal: AbortSignal): Promise<WardenError | undefined> {
     const mounts = new Map((await this.#ports.mounts()).map((mount) => [mount.path, mount]));
-    // The start of the daemon waits for this, so one silent member must not add to the time for the next.
+    // Daemon startup waits for this, so one unreachable member must not delay the check of the next.
     const reasons = await Promise.all(clusters.map((cluster) => this.#reasonIn(cluster, mounts, signal)));
     return reasons.find((reason) => reason !== undefined);
   }
@@ -43,7 +45,7 @@ export class MountedFiles {
   async #reasonIn(cluster: MountedCluster, mounts: ReadonlyMap<string, Mount>, signal: AbortSignal): Promise<WardenError | undefined> {
     const { tls, kubernetes } = cluster;
     const { encryptionConfig } = kubernetes;
-    // Its owners replace this file by a rename, so the new one is always there.
+    // This file is replaced by an atomic rename, so the new file always exists.
     if (encryptionConfig !== undefined && mounts.get(encryptionConfig)?.isDeleted === true) return ending(encryptionConfig);
     const files = [tls.caFile, tls.certFile, tls.keyFile].filter((file) => file !== undefined && mounts.has(file));
     if (files.length === 0) return undefined;
@@ -56,7 +58,7 @@ export class MountedFiles {
     const before = this.#before.get(name);
     const atMs = this.#ports.monotonicMs();
     if (!isDeleted && before !== undefined && atMs - before.atMs < HANDSHAKE_EVERY_MS) return false;
-    // The old certificate is of no use any more. Perhaps only this one was replaced.
+    // The old certificate is no longer usable, and it may be the only one that was replaced.
     if (isDeleted && tls.certFile !== undefined && (await this.#ports.hasExpired(tls.certFile))) return true;
     const shown = await this.#ports.shown(cluster, signal);
     if (shown === undefined) return false;
@@ -68,7 +70,7 @@ export class MountedFiles {
 
 function ending(file: string): WardenError {
   return new WardenError('failed', `${file} was replaced on the node, and this container still sees the old file`, {
-    hint: 'the daemon ends, so that Kubernetes starts a new container, which sees the new file',
+    hint: 'the daemon exits so that Kubernetes starts a new container with the new file',
   });
 }
 

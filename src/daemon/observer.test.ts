@@ -41,7 +41,7 @@ const down = memberOf(undefined, { name: 'm3', endpoint: 'http://m3:2379' });
 const view = (...members: Member[]): ClusterView =>
   sightOf(members, { clusterId: 0xabcn, quorum: true, alarms: members[0]?.status?.alarms ?? [] });
 
-describe('the watch', () => {
+describe('the cluster observer', () => {
   let folder = '';
   beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'watch-'))));
   afterEach(() => rmSync(folder, { recursive: true, force: true }));
@@ -104,7 +104,7 @@ describe('the watch', () => {
     ]);
   });
 
-  test('reports a lost quorum after the time of an election', async () => {
+  test('reports a lost quorum once an election would have finished', async () => {
     let quorum = true;
     const { look, signals, clock } = watch(async () => Promise.resolve({ ...view(member(1)), quorum }));
     const told = async (ms: number): Promise<boolean> => {
@@ -120,10 +120,10 @@ describe('the watch', () => {
     expect(await told(60_000)).toBe(false);
   });
 
-  test('keeps the alarms while no member answers', async () => {
+  test('keeps the alarms while no member responds', async () => {
     let answers = true;
     const { look, it, signals } = watch(async () => {
-      if (!answers) throw new Error('no answer');
+      if (!answers) throw new Error('no response');
       return Promise.resolve(view(member(1, { alarms: [{ type: 'NOSPACE', memberId: 1n }] })));
     });
     await look();
@@ -133,7 +133,7 @@ describe('the watch', () => {
     expect(it.observation).toBeUndefined();
   });
 
-  test('looks once more if it was asked during a look', async () => {
+  test('probes once more if that was requested during a probe', async () => {
     const gates: (() => void)[] = [];
     const { look } = watch(async () => {
       await new Promise<void>((resolve) => gates.push(resolve));
@@ -148,7 +148,7 @@ describe('the watch', () => {
   });
 
   describe('samples', () => {
-    test('are taken every ten minutes, and when maintenance has ended', async () => {
+    test('are taken every ten minutes, and when maintenance has finished', async () => {
       const { look, clock, samples } = watch(async () => Promise.resolve(view(member(1), member(2))));
       for (let minute = 0; minute < 25; minute += 1) {
         await look();
@@ -171,7 +171,7 @@ describe('the watch', () => {
         await clock.advance(10 * MINUTE);
       }
       await look();
-      // 220 MiB of 1000 by now, ten more in ten minutes: 13 hours.
+      // 220 of 1000 MiB are used, growing by 10 MiB every ten minutes: 13 hours remain.
       expect(it.forecast).toMatchObject({ member: '1' });
       expect(((it.forecast?.reachedMs ?? 0) - clock.now()) / 3_600_000).toBeCloseTo(13, 1);
       expect(await metric('etcd_warden_etcd_quota_reached_timestamp_seconds')).toHaveLength(1);
@@ -207,7 +207,7 @@ describe('the watch', () => {
       expect(asked).toEqual(['http://m1:2379', 'http://m1:2379']);
     });
 
-    test('comes from the configuration if their metrics are closed', async () => {
+    test('comes from the configuration if their metrics are unavailable', async () => {
       let asked = 0;
       const readQuota: ReadQuota = async () => {
         asked += 1;

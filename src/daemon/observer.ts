@@ -1,4 +1,4 @@
-/** Looks at an etcd cluster once a minute, for metrics, readiness, the API and maintenance. */
+/** Probes an etcd cluster once a minute, for metrics, readiness, the API and maintenance. */
 import type { ClusterConfig } from '../config/types.ts';
 import { asError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
@@ -16,19 +16,19 @@ import { Quotas, type ReadQuota } from './quotas.ts';
 
 export type Observe = (cluster: ClusterConfig, signal: AbortSignal) => Promise<ClusterView>;
 
-/** Loads the client of etcd at the first look, so that an idle daemon needs less memory. */
+/** Loads the etcd client on the first probe, so that an idle daemon needs less memory. */
 export const observeWithClient: Observe = async (cluster, signal) => {
   const [{ lookAtCluster }, { accessOf }] = await Promise.all([import('../etcd/look.ts'), import('../etcd/access.ts')]);
   return lookAtCluster(accessOf(cluster), { signal });
 };
 
-/** What a look says about the need for maintenance. */
+/** What a probe indicates about the need for maintenance. */
 export interface ClusterSignals {
   readonly noSpace: boolean;
   readonly corrupt: boolean;
-  /** Crossed thresholds, in words that stay the same while they are crossed, such as `near-quota m1`. */
+  /** The crossed thresholds, as stable keys such as `near-quota m1`. */
   readonly crossed: readonly string[];
-  /** Ids of the members that answer. */
+  /** The IDs of the members that respond. */
   readonly reachable: readonly string[];
   /** There has been no quorum for longer than an election takes. */
   readonly noQuorum: boolean;
@@ -41,19 +41,19 @@ export interface MemberWithQuota {
 
 export interface Observation {
   readonly view: ClusterView;
-  /** Only members that answer. */
+  /** Only the members that respond. */
   readonly members: readonly MemberWithQuota[];
   readonly alarms: readonly AlarmState[];
   readonly crossings: readonly Crossing[];
 }
 
-/** For the member that reaches its quota first. */
+/** The forecast for the member that will reach its quota first. */
 export interface QuotaForecast {
-  /** Id of the member. */
+  /** The member ID. */
   readonly member: string;
   /** Negative if the database shrinks. */
   readonly bytesPerDay: number;
-  /** Ms since 1970. Undefined if the database does not grow. */
+  /** In Unix milliseconds. Undefined if the database is not growing. */
   readonly reachedMs: number | undefined;
 }
 
@@ -62,7 +62,7 @@ export interface ObserverContext extends ClusterContext {
   readonly readQuota: ReadQuota;
   readonly samples: SamplesFile;
   readonly onSignals: (signals: ClusterSignals) => void;
-  /** Called after each look that succeeded. */
+  /** Called after each successful probe. */
   readonly onView: (view: ClusterView) => void;
 }
 
@@ -80,7 +80,7 @@ export class Observer {
   #observation: Observation | undefined;
   #forecast: QuotaForecast | undefined;
   #signals: ClusterSignals | undefined;
-  /** Monotonic, like the next one. */
+  /** This time and the next are on the monotonic clock. */
   #noQuorumSinceMs: number | undefined;
   #sampledMs = -Infinity;
   #samplesFailed = false;
@@ -95,7 +95,7 @@ export class Observer {
     this.#config = config;
   }
 
-  /** Undefined if the last look failed. */
+  /** Undefined if the last probe failed. */
   get observation(): Observation | undefined {
     return this.#observation;
   }
@@ -105,7 +105,7 @@ export class Observer {
   }
 
   /**
-   * During a look, this asks for one more look. Never rejects.
+   * Probes the cluster. If a probe is already running, one more follows it. Never rejects.
    * @param sample take a sample even if none is due
    */
   look(sample = false): Promise<void> {
@@ -121,9 +121,9 @@ export class Observer {
       try {
         await this.#lookOnce();
       } catch (error) {
-        this.#context.logger.error({ error: asError(error) }, 'unexpected error while looking at the cluster');
+        this.#context.logger.error({ error: asError(error) }, 'unexpected error while probing the cluster');
       }
-      // TypeScript does not see that a call of look() may have changed this.
+      // TypeScript does not know that a concurrent call may have changed this flag.
     } while (this.#again as boolean);
   }
 
@@ -138,7 +138,7 @@ export class Observer {
     const noQuorum = lookedMs - (this.#noQuorumSinceMs ?? Infinity) >= NO_QUORUM_MS;
     if (view === undefined) {
       this.#observation = undefined;
-      // The alarms are probably still armed.
+      // The alarms are probably still active.
       if (this.#signals !== undefined) onSignals((this.#signals = { ...this.#signals, reachable: [], noQuorum }));
       return;
     }
@@ -178,14 +178,14 @@ export class Observer {
       return view;
     } catch (error) {
       if (stopping.aborted) return undefined;
-      logger.debug({ error: asError(error) }, 'the cluster does not answer');
+      logger.debug({ error: asError(error) }, 'the cluster does not respond');
       metrics.set('etcd_warden_etcd_quorum', { cluster }, 0);
       metrics.set('etcd_warden_etcd_members', { cluster, state: 'reachable' }, 0);
       return undefined;
     }
   }
 
-  /** Samples give the forecast. They also tell maintenance how old a revision is. */
+  /** Samples feed the forecast. Maintenance also uses them to determine the age of a revision. */
   async #sample(view: ClusterView, members: readonly MemberWithQuota[]): Promise<void> {
     const { clock, samples, logger, metrics } = this.#context;
     const monotonicMs = clock.monotonicMs();
@@ -211,7 +211,7 @@ export class Observer {
       if (!this.#samplesFailed)
         logger.warn(
           { error: asError(error) },
-          'samples cannot be written, so there is no forecast, and maintenance cannot keep history by time',
+          'cannot write samples, so there is no quota forecast, and maintenance cannot retain history by time',
         );
       this.#samplesFailed = true;
     }

@@ -17,11 +17,11 @@ const DAY = 24 * HOUR;
 const START = Date.parse('2026-11-22T12:00:30Z');
 const DAILY = { cron: '0 * * * *', timeZone: 'UTC', jitterMs: 0 };
 
-describe('clusters that only the stores know', () => {
+describe('clusters that are known only from the stores', () => {
   let folder = '';
   beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'others-'))));
   afterEach(async () => {
-    // The state folder may still be written.
+    // A write to the state directory may still be pending.
     await settle();
     rmSync(folder, { recursive: true, force: true });
   });
@@ -39,8 +39,8 @@ describe('clusters that only the stores know', () => {
   });
 
   /**
-   * @param answers of the looks; the last one repeats itself
-   * @param other the answer of all other jobs
+   * @param answers the scan results; the last one is repeated
+   * @param other the result of all other jobs
    */
   async function watch(
     answers: (readonly OtherCluster[] | Partial<OthersResult> | WardenError)[],
@@ -69,7 +69,7 @@ describe('clusters that only the stores know', () => {
     return { ...fake, others, pass, problems, looks };
   }
 
-  test('with `watch`, a silent one is a problem, with what its owner can do', async () => {
+  test('with `watch`, a cluster without recent backups is a problem, with steps for its owner', async () => {
     const { others, problems, metrics } = await watch([[found('fine', HOUR), found('silent', 30 * DAY)]]);
     expect(problems()).toEqual(['silent too-old']);
     expect(others.findings()).toEqual([]);
@@ -78,14 +78,14 @@ describe('clusters that only the stores know', () => {
     expect(text).toMatch(/etcd_warden_leader\{cluster="fine"\} 1/);
   });
 
-  test('without `watch`, they can be as old as they like, and have no metrics', async () => {
+  test('without `watch`, they have no age limit and no metrics', async () => {
     const { others, metrics } = await watch([[found('silent', 30 * DAY)]], daemonConfig(folder, []));
     expect(others.watched()).toEqual([]);
     expect(findingsOf(others.statuses()[0]!, START)).toEqual([]);
     expect(await metrics.text()).not.toContain('silent');
   });
 
-  test('are surveyed again only after a change, every quarter of an hour', async () => {
+  test('are scanned every 15 minutes, with a new inventory only after a change', async () => {
     const { pass, looks, problems } = await watch([[found('a', HOUR)], [{ name: 'a', mark: 'x' }]]);
     await pass(10 * MINUTE);
     expect(looks()).toHaveLength(1);
@@ -96,7 +96,7 @@ describe('clusters that only the stores know', () => {
     expect(problems()).toEqual(['a too-old']);
   });
 
-  test('a store that cannot be read is one problem, and makes no cluster silent that was not', async () => {
+  test('an unreadable store is one problem, and makes no additional cluster overdue', async () => {
     const { pass, problems, others, metrics } = await watch([
       [found('a', HOUR), found('b', HOUR), found('silent', 30 * DAY)],
       { failed: { bucket: 'no such host' } },
@@ -118,18 +118,18 @@ describe('clusters that only the stores know', () => {
     expect(others.findings()).toEqual([]);
   });
 
-  test('a look that was cut goes on at once if it has read something, otherwise after a minute', async () => {
+  test('a truncated scan resumes immediately if it made progress, otherwise after a minute', async () => {
     const { pass, looks, others } = await watch([{ clusters: [found('a', HOUR)], isCut: true }, { isCut: true }, []]);
     await pass(1);
     expect(looks()).toHaveLength(2);
-    expect(others.findings()[0]!.measured).toMatch('could not be listed to their end');
+    expect(others.findings()[0]!.measured).toMatch('could not be listed completely');
     await pass(1);
     expect(looks()).toHaveLength(2);
     await pass(MINUTE);
     expect(looks()).toHaveLength(3);
   });
 
-  test('a dismissed one has neither problems nor metrics until it writes again', async () => {
+  test('a dismissed cluster has neither problems nor metrics until it writes again', async () => {
     const { pass, problems, others, metrics } = await watch([
       [found('silent', 30 * DAY)],
       [found('silent', 30 * DAY, { dismissed: true, mark: 'x' })],
@@ -143,7 +143,7 @@ describe('clusters that only the stores know', () => {
     expect(await metrics.text()).toContain('silent');
   });
 
-  test('one that has lost all its backups is missed, also after a restart', async () => {
+  test('a cluster that has lost all its backups is reported, even after a restart', async () => {
     const first = await watch([[found('a', HOUR)]]);
     await first.others.close();
     const { looks, problems } = await watch([[{ name: 'a', mark: '', survey: surveyResult(undefined, { maxAgeMs: DAY, stores: [] }) }]]);
@@ -151,7 +151,7 @@ describe('clusters that only the stores know', () => {
     expect(problems()).toEqual(['a no-backup']);
   });
 
-  test('are verified and rehearsed on the schedules of `watched`', async () => {
+  test('are verified and drilled on the schedules of `watched`', async () => {
     const due = { verification: { due: [{ id: 'x', store: 'bucket' }], sound: [], lastMs: undefined, failed: [] } };
     const one = found('a', 90 * MINUTE);
     const drills = [{ store: 'bucket', firstMs: START - 90 * MINUTE, last: undefined, sound: undefined, failed: undefined }];
@@ -163,7 +163,7 @@ describe('clusters that only the stores know', () => {
     expect(jobs.started.filter(({ job }) => job.verb === 'verify').map(({ job }) => job.request)).toMatchObject([
       { cluster: 'a', store: 'bucket' },
     ]);
-    // The first drill has time until the next slot.
+    // The first drill is not due until the next slot.
     expect(jobs.verbs()).not.toContain('drill');
     await pass(61 * MINUTE);
     expect(jobs.started.filter(({ job }) => job.verb === 'drill').map(({ job }) => job.request)).toEqual([
@@ -171,7 +171,7 @@ describe('clusters that only the stores know', () => {
     ]);
   });
 
-  test('a defect in the work for one stops neither the others nor the looks', async () => {
+  test('a bug in a task for one cluster stops neither the other clusters nor the scans', async () => {
     const odd = found('a', HOUR);
     const verification = { ...odd.survey!.verification, due: null } as unknown as SurveyResult['verification'];
     const { verify } = clusterConfig();
@@ -180,7 +180,7 @@ describe('clusters that only the stores know', () => {
       watching({ verify: { ...verify, schedule: DAILY } }),
     );
     await pass(16 * MINUTE);
-    expect(said('unexpected error in the work for this cluster')).toBe(true);
+    expect(said('unexpected error in a task for this cluster')).toBe(true);
     expect(looks()).toHaveLength(2);
     expect(await metrics.text()).toMatch(/etcd_warden_backup_max_age_seconds\{cluster="b"\}/);
   });
@@ -191,7 +191,7 @@ describe('clusters that only the stores know', () => {
     expect(others.watched().map(({ cluster }) => cluster)).toEqual(['b']);
   });
 
-  test('a reload does not wait for the work that still runs for such a cluster', async () => {
+  test('a reload does not wait for jobs that are still running for such a cluster', async () => {
     const one = found('prod', HOUR);
     const verification = { due: [{ id: 'x', store: 'bucket' }], sound: [], lastMs: undefined, failed: [] };
     const { verify } = clusterConfig();

@@ -1,6 +1,6 @@
 /**
- * Finds the clusters that are in the stores, but not in the configuration. The status page shows them. With `watch`, the
- * daemon also judges, verifies and rehearses their backups.
+ * Discovers clusters that have backups in the stores but are not configured. The status page shows them. With `watch`,
+ * the daemon also evaluates, verifies and drills their backups.
  */
 import { gapsOf, isProgress, isSurveyed, type OthersResult } from '../backup/found-clusters.ts';
 import type { Config } from '../config/types.ts';
@@ -16,12 +16,12 @@ import type { StateFile } from './state-files.ts';
 const INTERVAL_MS = 60 * 60_000;
 const WATCH_INTERVAL_MS = 15 * 60_000;
 const RETRY_MS = 60_000;
-/** The clusters of the configuration come first. Their stores may hang. */
+/** Configured clusters are listed first, but only for this long, because their stores may hang. */
 const FIRST_WAIT_MS = 60_000;
-/** So many names fit into their file. A bucket with more has another kind of folders, or another writer. */
+/** This many names fit into the state file. A bucket with more contains unrelated directories, or has another writer. */
 const MOST_CLUSTERS = 5_000;
 
-/** Why some clusters may be unknown, until the first look ends. */
+/** Why some clusters may be unknown until the first scan finishes. */
 export const FIRST_LOOK = 'the stores are being listed';
 
 type Ports = Omit<ClusterContext, 'leadership' | 'stopping'>;
@@ -30,18 +30,18 @@ export class OtherClusters {
   readonly #ports: Ports;
   readonly #openedMs: number;
   readonly #found = new Map<string, FoundCluster>();
-  /** By cluster: the mark of its last survey. Empty for those that were only known before a restart. */
+  /** Per cluster: the marker of its last inventory. Empty for clusters that are known only from before a restart. */
   #marks: Readonly<Record<string, string>> = {};
   #config: Config | undefined;
   #settings = '';
   #memory: StateFile<readonly string[]> | undefined;
-  /** Monotonic. */
+  /** On the monotonic clock. */
   #dueMs = -Infinity;
   #look: Promise<void> | undefined;
   #stopped = false;
-  /** Why some clusters may be unknown. Undefined: all stores were listed. */
+  /** Why some clusters may be unknown. Undefined if all stores were listed. */
   #gap: string | undefined = FIRST_LOOK;
-  /** Looks with a gap since the last one without. One that repeats itself at once is no news. */
+  /** The number of consecutive incomplete scans. A single one is not reported, because it is retried right away. */
   #gaps = Infinity;
 
   constructor(ports: Ports) {
@@ -49,16 +49,16 @@ export class OtherClusters {
     this.#openedMs = ports.clock.monotonicMs();
   }
 
-  /** Call this before the runners of the configured clusters begin. */
+  /** Call this before the controllers of the configured clusters start. */
   async configure(config: Config): Promise<void> {
     const { stateDir, watched, clusters } = config;
     const isFirst = this.#config === undefined;
     this.#config = config;
-    // After a reload, a store may be new, or a cluster may have left the configuration.
+    // After a reload, a store may be new, or a cluster may have been removed from the configuration.
     this.#dueMs = -Infinity;
     for (const name of [...this.#found.keys()].filter((name) => Object.hasOwn(clusters, name) || watched === undefined)) this.#drop(name);
     for (const cluster of this.#found.values()) await cluster.configure(config);
-    // Other options or stores can change each survey.
+    // Changed options or stores can affect every inventory.
     const settings = JSON.stringify([watched, config.stores]);
     if (settings !== this.#settings) this.#marks = Object.fromEntries(Array.from(this.#found.keys(), (name) => [name, '']));
     this.#settings = settings;
@@ -67,7 +67,7 @@ export class OtherClusters {
     if (isFirst) this.#marks = Object.fromEntries((await this.#memory.read()).memory.map((name) => [name, '']));
   }
 
-  /** Also of those that the daemon only lists. */
+  /** Includes the clusters that the daemon only lists. */
   statuses(): ClusterStatus[] {
     const nowMs = this.#ports.clock.now();
     return Array.from(this.#found.values())
@@ -75,7 +75,7 @@ export class OtherClusters {
       .map((cluster) => cluster.status(nowMs));
   }
 
-  /** Those that count as configured ones. */
+  /** Returns the clusters that are treated like configured clusters. */
   watched(): ClusterStatus[] {
     return this.#config?.watched === undefined ? [] : this.statuses();
   }
@@ -84,13 +84,16 @@ export class OtherClusters {
     return Array.from(this.#found).flatMap(([name, { isDismissed }]) => (isDismissed ? [name] : []));
   }
 
-  /** Problems of the look itself. @param config that of the daemon, whose probes ask before `configure` */
+  /**
+   * Returns the problems of the discovery itself.
+   * @param config the daemon's configuration, because readiness probes arrive before `configure` is called
+   */
   findings(config = this.#config): Finding[] {
     if (config?.watched === undefined || this.#gap === undefined || this.#gaps < 2) return [];
     return [{ code: 'watch-incomplete', measured: this.#gap }];
   }
 
-  /** @param areListed the stores of all configured clusters were listed */
+  /** @param areListed whether the stores of all configured clusters were listed */
   tick(areListed: boolean): void {
     const { clock, logger } = this.#ports;
     if (this.#config === undefined || this.#stopped) return;
@@ -99,7 +102,7 @@ export class OtherClusters {
       try {
         found.tick(nowMs);
       } catch (error) {
-        logger.error({ cluster, error: asError(error) }, 'unexpected error in the work for this cluster; everything else goes on');
+        logger.error({ cluster, error: asError(error) }, 'unexpected error in a task for this cluster; all other tasks continue');
       }
     }
     // Without `watch`, only the status page shows them.
@@ -109,14 +112,14 @@ export class OtherClusters {
     if (!areListed && atMs - this.#openedMs < FIRST_WAIT_MS) return;
     this.#dueMs = atMs + (watched === undefined ? INTERVAL_MS : WATCH_INTERVAL_MS);
     this.#look = this.#lookAt(this.#config)
-      .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error while looking for other clusters'))
+      .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error while discovering clusters'))
       .finally(() => {
         this.#look = undefined;
         this.#ports.wake();
       });
   }
 
-  /** The look that is under way. */
+  /** Waits for the scan in progress. */
   async looked(): Promise<void> {
     await this.#look;
   }
@@ -131,12 +134,12 @@ export class OtherClusters {
     const { queue, logger, clock } = this.#ports;
     const request = { cluster: NO_CLUSTER, configured: Object.keys(config.clusters), known: this.#marks } as const;
     const result = await queue.submit({ verb: 'others', request }).done;
-    // After a reload, the next look asks the right stores.
+    // After a reload, the next scan lists the right stores.
     if (this.#config !== config) return;
     if (!(result instanceof WardenError)) await this.#learn(result, config);
     else if (result.code !== 'interrupted') {
       this.#explain(result.message);
-      logger.warn({ error: result }, 'the stores could not be searched for clusters that are not in the configuration');
+      logger.warn({ error: result }, 'cannot scan the stores for clusters that are not in the configuration');
     }
     if (this.#gap !== undefined && config.watched !== undefined) this.#dueMs = Math.min(this.#dueMs, clock.monotonicMs() + RETRY_MS);
   }
@@ -164,12 +167,12 @@ export class OtherClusters {
     for (const [name, cluster] of added) this.#found.set(name, cluster);
     const names = new Set(clusters.map(({ name }) => name));
     const troubles = gapsOf(result, config.stores);
-    // A watched cluster that lost all its backups is in the answer.
+    // A watched cluster that has lost all its backups is still included in the result.
     if (watched === undefined && !isCut && Object.keys(failed).length === 0)
       for (const name of [...this.#found.keys()].filter((name) => !names.has(name))) this.#drop(name);
     this.#marks = { ...this.#marks, ...Object.fromEntries(clusters.map(({ name, mark }) => [name, mark])) };
     if (isCut) {
-      troubles.push(`${this.#found.size} clusters are known so far, and the search goes on`);
+      troubles.push(`${this.#found.size} clusters have been discovered so far, and the scan continues`);
       if (isProgress(clusters)) this.#dueMs = -Infinity;
     }
     if (names.size > MOST_CLUSTERS) troubles.push(`there are more than ${MOST_CLUSTERS} clusters`);
@@ -177,7 +180,7 @@ export class OtherClusters {
     await this.#remember();
   }
 
-  /** Each reason is in the log once. */
+  /** Logs each reason once. */
   #explain(gap: string | undefined): void {
     const { logger } = this.#ports;
     if (gap !== this.#gap && this.#config?.watched !== undefined) {
@@ -194,7 +197,7 @@ export class OtherClusters {
     this.#found.delete(name);
     this.#marks = Object.fromEntries(Object.entries(this.#marks).filter(([each]) => each !== name));
     metrics.forgetCluster(name);
-    // A drill may still run for hours, and set metrics at its end.
+    // A drill may keep running for hours, and set metrics when it finishes.
     void found?.close().then(() => {
       if (!this.#found.has(name) && !Object.hasOwn(this.#config?.clusters ?? {}, name)) metrics.forgetCluster(name);
     });
@@ -204,6 +207,6 @@ export class OtherClusters {
     if (this.#memory === undefined) return;
     await this.#memory
       .write([...this.#found.keys()])
-      .catch((error: unknown) => this.#ports.logger.debug({ error: asError(error) }, 'the names of the watched clusters are not saved'));
+      .catch((error: unknown) => this.#ports.logger.debug({ error: asError(error) }, 'cannot save the names of the watched clusters'));
   }
 }

@@ -28,8 +28,8 @@ function job(part: Partial<JobView>): JobView {
   return { id: 'x', verb: 'backup', cluster: 'prod', state: 'running', ...times, progress: undefined, outcome: undefined, ...part };
 }
 
-describe('the data of the status page', () => {
-  test('has the findings of the daemon and of the doctor, the worst verdict, and the time of the examination', () => {
+describe('the status page model', () => {
+  test('has the findings of the daemon and of the doctor, the worst verdict, and the time of the doctor run', () => {
     const status = clusterStatus(NOW - DAY_MS, { examination });
     const [cluster] = model([status]).clusters;
     expect(cluster).toMatchObject({ name: 'prod', configured: true, verdict: 'bad', examinedMs: NOW - 60_000 });
@@ -38,7 +38,7 @@ describe('the data of the status page', () => {
     expect(model([clusterStatus(NOW, { survey: undefined })]).clusters[0]).toMatchObject({ verdict: 'unknown', stores: [] });
   });
 
-  test('has 90 days, also with drills whose records are removed', () => {
+  test('has 90 days, including drills whose records were removed', () => {
     const days = [{ startMs: TODAY - DAY_MS, backups: 24, faulty: 1, proved: 20, drill: undefined }];
     const drill = { atMs: TODAY - 2 * DAY_MS + 5, outcome: 'ok' as const };
     const drills = { ...clusterStatus(NOW).drills, stores: [{ store: 'local', firstMs: 0, last: drill, sound: drill, failed: undefined }] };
@@ -53,7 +53,7 @@ describe('the data of the status page', () => {
     ]);
   });
 
-  test('tells which keys of the API server the newest backup needs', () => {
+  test('shows which encryption keys of the API server the newest backup needs', () => {
     const keys = [{ resource: 'secrets', provider: 'aescbc', key: 'key1', values: 240, tried: 240, old: true as const }];
     const newest = { ...surveyResult(NOW).newest!, kubernetes: { keys } };
     const { backups } = model([clusterStatus(NOW, { newest })]).clusters[0]!;
@@ -85,7 +85,7 @@ describe('the data of the status page', () => {
     expect(glanceAt(model([clusterStatus(undefined)]))).toMatchObject({ verdict: 'bad', headline: 'prod is not protected' });
   });
 
-  test('says since when any moment can be restored, instead of a job that never ends', () => {
+  test('shows the point-in-time recovery window instead of the recorder job, which never finishes', () => {
     const moment = (time: string) => ({ time, revision: '7', lineage: 'a' });
     const gaps = [{ after: moment('2026-11-21T10:00:00Z'), before: moment('2026-11-22T09:00:00Z'), reason: 'compacted' as const }];
     const window = { first: moment('2026-11-20T10:00:00Z'), last: moment('2026-11-22T11:59:00Z'), gaps };
@@ -101,14 +101,14 @@ describe('the data of the status page', () => {
     );
   });
 
-  test('has the members by name', () => {
+  test('sorts the members by name', () => {
     const view = sightOf([seen(10n), seen(2n), seen(1n, { is: 'down' })]);
     const members = view.members.slice(0, 2).map(({ status }) => ({ status: status!, quota: { bytes: 1, source: 'status' as const } }));
     const { etcd } = model([clusterStatus(NOW, { observation: { view, members, alarms: [], crossings: [] } })]).clusters[0]!;
     expect(etcd!.members.map(({ name }) => name)).toEqual(['m1', 'm2', 'm10']);
   });
 
-  test('has running work with its progress, but not the small jobs that run all the time', () => {
+  test('has running jobs with their progress, but not the light jobs that run constantly', () => {
     const progress = { step: 'stream', message: 'receiving', bytes: 25, totalBytes: 100 };
     const jobs = [job({ progress }), job({ verb: 'survey' }), job({ state: 'queued' }), job({ cluster: 'other' })];
     expect(model([clusterStatus(NOW)], { jobs }).clusters[0]!.running).toEqual([
@@ -116,7 +116,7 @@ describe('the data of the status page', () => {
     ]);
   });
 
-  test('has clusters of which only backups are known; how old those may be is known only while they are watched', () => {
+  test('has clusters that are known only from their backups, with an age limit only while they are watched', () => {
     const found = { isFound: true, leadership: undefined, maxAgeMs: Infinity } as const;
     const watched = { isFound: true, leadership: { role: 'watcher' } } as const;
     const old = NOW - 300 * DAY_MS;
@@ -132,7 +132,9 @@ describe('the data of the status page', () => {
         name: 'silent',
         configured: false,
         watched: true,
-        findings: [{ code: 'too-old', steps: [{ where: 'the machine that takes them' }, { commands: ['etcd-warden dismiss silent'] }] }],
+        findings: [
+          { code: 'too-old', steps: [{ where: 'the host that takes the backups' }, { commands: ['etcd-warden dismiss silent'] }] },
+        ],
       },
     ]);
   });

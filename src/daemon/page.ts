@@ -1,4 +1,4 @@
-/** Collects what the status page shows. All of it is in memory, so a request asks neither etcd nor a store. */
+/** Builds the model of the status page. All data is in memory, so a request queries neither etcd nor a store. */
 import type { SurveyResult } from '../backup/survey.ts';
 import { DAY_MS, startOfDay, TIMELINE_DAYS, type SurveyedDay } from '../backup/timeline.ts';
 import { worst } from '../doctor/report.ts';
@@ -23,12 +23,12 @@ export interface PageParts {
   readonly clusters: readonly ClusterStatus[];
   /** Some configured clusters have no status yet. */
   readonly starting?: boolean;
-  /** The daemon also answers for clusters that are only in the stores. */
+  /** Whether the daemon also monitors clusters that are known only from the stores. */
   readonly watching?: boolean;
-  /** Names of clusters that ended for good. */
+  /** The names of clusters that were permanently retired. */
   readonly dismissed?: readonly string[];
   readonly jobs: readonly JobView[];
-  /** Gives findings their next steps. */
+  /** Adds next steps to findings. */
   readonly advise?: (findings: readonly Finding[], status: ClusterStatus) => readonly Finding[];
 }
 
@@ -84,12 +84,12 @@ function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pi
   };
 }
 
-/** Since when any moment can be restored, without the gaps before. */
+/** Returns the point-in-time recovery window since the last gap. */
 function anyMomentOf({ survey, recording }: ClusterStatus): PageCluster['backups']['anyMoment'] {
   const { window } = survey ?? {};
   if (window === undefined) return undefined;
   const sinceMs = Date.parse((window.gaps.at(-1)?.before ?? window.first).time);
-  // Recorded changes that are still on this machine can be restored too.
+  // Changes that are still only on this host can be restored too.
   return { sinceMs, untilMs: Math.max(Date.parse(window.last.time), recording?.report?.storedMs ?? 0) };
 }
 
@@ -117,7 +117,7 @@ function backupsOf(survey: SurveyResult | undefined, drills: DrillStatus['stores
   };
 }
 
-/** Retention removes the record of a drill with its backup, but the daemon remembers the last ones. */
+/** Retention removes a drill's record along with its backup, but the daemon persists the latest drills. */
 function daysOf(known: readonly SurveyedDay[], drills: DrillStatus['stores'], nowMs: number): PageDay[] {
   const byStart = new Map(known.map((day) => [day.startMs, day]));
   const drilled = (outcome: 'sound' | 'failed'): Set<number> =>
@@ -179,12 +179,12 @@ function etcdOf({ observation, forecast, leaderChanges }: ClusterStatus): PageEt
   };
 }
 
-/** `m2` before `m10` */
+/** Sorts numerically: `m2` before `m10`. */
 function byName(members: readonly PageMember[]): PageMember[] {
   return members.toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
 }
 
-/** Light jobs run all the time and take seconds. The recording of changes never ends, and shows what it achieves elsewhere. */
+/** Light jobs run constantly and take seconds. The change log recorder never finishes, and its progress is shown elsewhere. */
 function isShown({ verb, state }: JobView): boolean {
   return state === 'running' && !isQuiet(verb) && verb !== 'record';
 }

@@ -8,12 +8,12 @@ import { Protection, protectionMemoryFile } from './protection.ts';
 const HOUR = 3_600_000;
 const NOW = Date.parse('2026-11-22T12:00:00Z');
 
-describe('the time since which backups are in order', () => {
+describe('the time since which backups have been healthy', () => {
   let folder = '';
   beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'protection-'))));
   const opened: Protection[] = [];
   afterEach(async () => {
-    // Each may still write to its memory, which would make the folder again.
+    // A pending state write would recreate the directory.
     await Promise.all(opened.splice(0).map((each) => each.close()));
     rmSync(folder, { recursive: true, force: true });
   });
@@ -26,7 +26,7 @@ describe('the time since which backups are in order', () => {
   }
   const good = (atMs: number) => clusterStatus(atMs, { survey: surveyResult(atMs, { unbrokenMs: NOW - 24 * HOUR }) });
 
-  test('comes from the stores at first, and then from the memory', async () => {
+  test('comes from the stores at first, and then from the saved state', async () => {
     const first = await start();
     first.tick(clusterStatus(undefined, { survey: undefined }), NOW);
     expect(first.sinceMs).toBeUndefined();
@@ -38,7 +38,7 @@ describe('the time since which backups are in order', () => {
     expect(second.sinceMs).toBe(NOW - 24 * HOUR);
   });
 
-  test('begins anew after a break, also one during which no daemon ran', async () => {
+  test('restarts after an interruption, even if no daemon was running during it', async () => {
     const it = await start();
     it.tick(good(NOW), NOW);
     it.tick(good(NOW), NOW + 10 * HOUR);

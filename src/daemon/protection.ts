@@ -1,6 +1,6 @@
 /**
- * Remembers since when the backups of a cluster have been in order, or since when not. The stores
- * alone cannot tell, because retention removes most of the old backups.
+ * Tracks when the backups of a cluster last changed between healthy and unhealthy. This cannot be derived from the
+ * stores alone, because retention removes most old backups.
  */
 import { join } from 'node:path';
 import type { SurveyResult } from '../backup/survey.ts';
@@ -13,7 +13,7 @@ import { isTime, stateFile, type StateFile } from './state-files.ts';
 
 export interface ProtectionMemory {
   readonly inOrder: boolean;
-  /** Ms since 1970. */
+  /** In Unix milliseconds. */
   readonly sinceMs: number;
 }
 
@@ -28,7 +28,7 @@ export class Protection {
     this.#context = context;
   }
 
-  /** Reads the state folder. Call this before the first tick. */
+  /** Loads the saved state. Call this before the first tick. */
   async open(): Promise<void> {
     this.#memory = (await this.#context.memory.read()).memory;
   }
@@ -37,11 +37,11 @@ export class Protection {
     return this.#memory?.sinceMs;
   }
 
-  /** Never throws, because the page must not stop the backups. */
+  /** Never throws, because the status page must not stop the backups. */
   tick(facts: Facts, nowMs: number): void {
     if (facts.survey === undefined) return;
     try {
-      // As the headline of the status page.
+      // This is the same rule as for the headline of the status page.
       const inOrder = judgeBackups(facts, nowMs).every(({ code }) => FINDINGS[code].verdict !== 'bad' || FINDINGS[code].unready !== true);
       if (this.#memory?.inOrder === inOrder) return;
       this.#memory = {
@@ -50,7 +50,7 @@ export class Protection {
       };
       this.#save(this.#memory);
     } catch (error) {
-      this.#context.logger.error({ error: asError(error) }, 'unexpected error while judging the backups');
+      this.#context.logger.error({ error: asError(error) }, 'unexpected error while evaluating the backups');
     }
   }
 
@@ -62,16 +62,16 @@ export class Protection {
     const { logger, memory } = this.#context;
     this.#saving = this.#saving
       .then(() => memory.write(state))
-      .catch((error: unknown) => logger.debug({ error: asError(error) }, 'the time since which the backups are in order is not saved'));
+      .catch((error: unknown) => logger.debug({ error: asError(error) }, 'cannot save the protection state of the cluster'));
   }
 }
 
-/** Without a memory, the backups that are still there tell the shortest possible time. */
+/** Without saved state, the remaining backups give a lower bound for the duration. */
 function firstSince(facts: Facts, inOrder: boolean, nowMs: number): number {
   return inOrder ? (facts.survey?.unbrokenMs ?? nowMs) : changedMs(facts, inOrder, nowMs);
 }
 
-/** The daemon may not have run when the newest backup became too old. */
+/** The daemon may not have been running when the newest backup became too old. */
 function changedMs({ newestComplete, maxAgeMs }: Facts, inOrder: boolean, nowMs: number): number {
   const lateMs = newestComplete === undefined ? Infinity : newestComplete.timeMs + maxAgeMs;
   return inOrder ? nowMs : Math.min(nowMs, lateMs);

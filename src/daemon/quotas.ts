@@ -1,4 +1,4 @@
-/** Finds the quota of each member with few requests. Since 3.6.6, members report it with their status. */
+/** Determines each member's quota with few requests. Since etcd 3.6.6, members report it in their status. */
 import type { ClusterConfig } from '../config/types.ts';
 import { asError } from '../errors.ts';
 import type { MemberStatus } from '../etcd/types.ts';
@@ -6,7 +6,7 @@ import { quotaOf } from '../maintenance/observe/quota.ts';
 import type { Quota } from '../maintenance/planner/types.ts';
 import type { Logger } from '../telemetry/logger.ts';
 
-/** Reads the metrics page of one member. */
+/** Reads the metrics endpoint of one member. */
 export type ReadQuota = (
   cluster: ClusterConfig,
   endpoint: string,
@@ -18,13 +18,13 @@ export const readQuotaFromMetrics: ReadQuota = async (cluster, endpoint, signal)
   return openMetrics(accessOf(cluster), cluster.maintenance.metrics).read(endpoint, { signal });
 };
 
-/** A quota changes only when its member restarts, and reading the metrics costs some milliseconds. */
+/** A quota changes only when its member restarts, and reading the metrics takes several milliseconds. */
 const INTERVAL_MS = 10 * 60_000;
 
 export class Quotas {
   readonly #read: ReadQuota;
   readonly #logger: Logger;
-  /** By member. Failed attempts count too, so that closed metrics are not requested every minute. */
+  /** Per member. Failed attempts are cached too, so that unavailable metrics are not requested every minute. */
   readonly #known = new Map<bigint, { readonly atMs: number; readonly quotaBytes?: number | undefined }>();
 
   constructor(read: ReadQuota, logger: Logger) {
@@ -43,10 +43,10 @@ export class Quotas {
       let quotaBytes = before?.quotaBytes;
       try {
         const found = await this.#read(cluster, endpoint, signal);
-        // Behind a load balancer, another member may have answered.
+        // Behind a load balancer, a different member may have responded.
         if (found.memberId === undefined || found.memberId === id.toString(16)) quotaBytes = found.quotaBytes;
       } catch (error) {
-        this.#logger.debug({ endpoint, error: asError(error) }, 'the metrics of a member cannot be read, so its quota is not known');
+        this.#logger.debug({ endpoint, error: asError(error) }, "cannot read a member's metrics, so its quota is unknown");
       }
       this.#known.set(id, { atMs: monotonicMs, quotaBytes });
     }

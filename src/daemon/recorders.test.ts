@@ -8,7 +8,7 @@ import type { ChildMessage, ParentMessage } from './messages.ts';
 import { disksOf, Recorders } from './recorders.ts';
 
 interface FakeProcess {
-  /** By cluster: ids of its jobs, also of those that have ended. */
+  /** The job IDs by cluster, including those of finished jobs. */
   readonly jobs: Map<string, string>;
   readonly told: ParentMessage[];
   readonly signal: AbortSignal;
@@ -61,7 +61,7 @@ function fakes() {
 const clustersOf = (processes: readonly FakeProcess[]): string[][] => processes.map(({ jobs }) => [...jobs.keys()]);
 const DONE = { type: 'result' } as const;
 
-test('one process records all clusters. Each has its own configuration, log, reports and end, and the process ends with the last one', async () => {
+test('one process records all clusters, each with its own configuration, log, progress and result, and exits after the last job', async () => {
   const { processes, record } = fakes();
   const [a, b] = [record('a'), record('b')];
   expect(clustersOf(processes)).toEqual([['a', 'b']]);
@@ -79,7 +79,7 @@ test('one process records all clusters. Each has its own configuration, log, rep
   record('c');
   expect(clustersOf(processes)).toEqual([['a', 'b', 'c']]);
   expect(process!.signal.aborted).toBe(false);
-  process!.say('b', { type: 'error', code: 'store-unavailable', message: 'no store answers' });
+  process!.say('b', { type: 'error', code: 'store-unavailable', message: 'no store responds' });
   expect(await b.ended).toBe('store-unavailable');
   process!.say('c', DONE);
   await settle();
@@ -88,7 +88,7 @@ test('one process records all clusters. Each has its own configuration, log, rep
   expect(processes).toHaveLength(2);
 });
 
-test('a crash ends all jobs, and they start together. If they crash again soon, the cluster that causes it is soon alone', async () => {
+test('a crash fails all jobs, which restart together, and repeated crashes isolate the cluster that causes them', async () => {
   const { processes, record, pass } = fakes();
   const crash = new WardenError('job-crashed', 'the heap is full');
   const start = async (...clusters: string[]): Promise<void> =>
@@ -99,7 +99,7 @@ test('a crash ends all jobs, and they start together. If they crash again soon, 
   expect(await Promise.all(first.map(({ ended }) => ended))).toEqual(Array.from({ length: 4 }, () => 'job-crashed'));
   await start('a', 'b', 'c', 'd');
   expect(clustersOf(processes.slice(1))).toEqual([['a', 'b', 'c', 'd']]);
-  // The kernel ended it, which says nothing about a cluster.
+  // A kill by the kernel does not point to any cluster.
   processes[1]!.end(new JobKilled('job-crashed', 'no memory'));
   await settle();
   await start('a', 'b', 'c', 'd');
@@ -117,7 +117,7 @@ test('a crash ends all jobs, and they start together. If they crash again soon, 
   expect(clustersOf(processes.slice(5))).toEqual([['c'], ['d']]);
 });
 
-test('once a day, the jobs move to a new process when they begin anew', async () => {
+test('once a day, the jobs move to a new process when they restart', async () => {
   const { processes, record, pass } = fakes();
   const [a, b] = [record('a'), record('b')];
   pass(24 * 3_600_000);
@@ -133,7 +133,7 @@ test('once a day, the jobs move to a new process when they begin anew', async ()
   expect(processes.map(({ signal }) => signal.aborted)).toEqual([true, false]);
 });
 
-test('a job that does not stop ends its process, and the others go on in a new one', async () => {
+test('a job that does not stop terminates its process, and the other jobs continue in a new one', async () => {
   const { processes, record } = fakes();
   const [a, b] = [record('a'), record('b')];
   a.stop();
@@ -143,7 +143,7 @@ test('a job that does not stop ends its process, and the others go on in a new o
   expect(clustersOf(processes)).toEqual([['a', 'b'], ['b']]);
 });
 
-test('clusters that record to another disk, or have their certificates there, have a process of their own', () => {
+test('clusters that record to a different disk, or have their certificates there, get their own process', () => {
   const mounts = parseMounts(
     [
       '1 0 8:1 / / rw - ext4 /dev/sda1 rw',

@@ -1,6 +1,6 @@
 /**
- * Decides which clusters share the process that records their changes. Its only thread reads TLS files, and waits for them; so clusters
- * whose files are on another disk have a process of their own. If that disk hangs, the others go on.
+ * Decides which clusters share a change log recorder process. Its only thread reads TLS files synchronously, so
+ * clusters whose files are on a different disk get their own process. If that disk hangs, the other clusters continue.
  */
 import { resolve } from 'node:path';
 import { changesFolder } from '../changes/folder.ts';
@@ -10,11 +10,11 @@ import { type Mount, mountOf } from '../local-data/mounts.ts';
 import { JobKilled } from './child.ts';
 import { type GuestOptions, type OpenProcess, SharedProcess } from './shared-process.ts';
 
-/** A process that crashes sooner may do so again and again, because of one cluster. */
+/** A process that crashes within this time may be in a crash loop caused by one cluster. */
 const SOON_MS = 10 * 60_000;
 /**
- * The job of a cluster begins anew every six hours. Then it gets another process if this one is so old, because what libraries leave
- * behind would pile up.
+ * A cluster's job restarts every six hours. If its process is older than this, the job moves to a new process, so that
+ * leaks in libraries do not accumulate.
  */
 const OLD_MS = 20 * 60 * 60_000;
 
@@ -27,16 +27,19 @@ export class Recorders {
   readonly #open: OpenProcess;
   readonly #nowMs: () => number;
   readonly #processes = new Map<string, Known>();
-  /** By cluster: `0` or `1` for each time that its process was divided. */
+  /** Per cluster: a `0` or `1` for each time that its process was split. */
   readonly #divided = new Map<string, string>();
 
-  /** @param nowMs monotonic */
+  /** @param nowMs reads the monotonic clock */
   constructor(open: OpenProcess, nowMs: () => number = () => performance.now()) {
     this.#open = open;
     this.#nowMs = nowMs;
   }
 
-  /** @param disks from {@link disksOf}. @throws WardenError the error of the job, or of its process */
+  /**
+   * @param disks the result of {@link disksOf}
+   * @throws WardenError the error of the job, or of its process
+   */
   async run(guest: GuestOptions, disks: string): Promise<unknown> {
     const { cluster } = guest.job.request;
     const key = `${disks}|${this.#divided.get(cluster) ?? ''}`;
@@ -53,14 +56,14 @@ export class Recorders {
   #start(first: GuestOptions): Known {
     const startedMs = this.#nowMs();
     const ended = (error: WardenError, clusters: readonly string[]): void => {
-      // If memory is short, a second process would only need more.
+      // If memory is low, a second process would only need more.
       const mayRepeat = error.code === 'job-crashed' && !(error instanceof JobKilled) && this.#nowMs() - startedMs < SOON_MS;
       if (mayRepeat && clusters.length > 1) this.#divide(clusters);
     };
     return { process: new SharedProcess(this.#open, first, { ended }), startedMs };
   }
 
-  /** After a few crashes, the cluster that causes them is alone. */
+  /** Splits the clusters in half, so that a few crashes isolate the cluster that causes them. */
   #divide(clusters: readonly string[]): void {
     clusters.toSorted().forEach((cluster, index) => {
       this.#divided.set(cluster, `${this.#divided.get(cluster) ?? ''}${index < clusters.length / 2 ? 0 : 1}`);
@@ -68,10 +71,10 @@ export class Recorders {
   }
 }
 
-/** Kubernetes and systemd give secrets in memory. */
+/** Kubernetes and systemd provide secrets on in-memory file systems. */
 const MEMORY: ReadonlySet<string> = new Set(['tmpfs', 'ramfs']);
 
-/** The disks that can stop the recording of this cluster, except that of the system. */
+/** Returns the disks that can block this cluster's recorder, except the system disk. */
 export function disksOf(config: Pick<Config, 'stateDir'>, cluster: ClusterConfig, mounts: readonly Mount[]): string {
   const deviceOf = (path: string): string | undefined => {
     const mount = mountOf(resolve(path), mounts);

@@ -35,8 +35,8 @@ function open(cluster = config) {
   return { ...fakes, recording, tick, tell };
 }
 
-describe('the recording of changes', () => {
-  test('runs only with changes.keep, and only while this daemon works for the cluster', async () => {
+describe('change log recording', () => {
+  test('runs only with changes.keep, and only while this daemon is active for the cluster', async () => {
     const off = open(clusterConfig());
     expect([off.tick(), off.jobs.verbs()]).toEqual([Infinity, []]);
     const { tick, jobs, lead } = open();
@@ -53,7 +53,7 @@ describe('the recording of changes', () => {
     expect(jobs.verbs()).toEqual(['record', 'record']);
   });
 
-  test('starts again after a reload that changes its settings, and later after a crash', async () => {
+  test('restarts after a reload that changes its settings, and with a delay after a crash', async () => {
     const { tick, jobs, recording, clock } = open();
     tick();
     recording.configure(config, false);
@@ -73,7 +73,7 @@ describe('the recording of changes', () => {
     expect(jobs.verbs()).toHaveLength(3);
   });
 
-  test('takes a backup at once when the changes need one, and another one ten minutes later if it did not help', async () => {
+  test('takes a backup immediately when the change log needs one, and another ten minutes later if that did not help', async () => {
     const { tick, tell, jobs, clock, metrics } = open();
     tick();
     tell({ need, broken: { reason: 'compacted', count: 1 } });
@@ -92,11 +92,11 @@ describe('the recording of changes', () => {
     expect(await metrics.text()).toContain('etcd_warden_changes_breaks_total{cluster="prod",reason="compacted"} 1');
   });
 
-  test('reports changes that do not reach a store, and gaps as long as their time is of interest', () => {
+  test('reports changes that do not reach a store, and gaps that are within the retention period', () => {
     const status = { everyMs: 20_000, keepMs: 86_400_000, sinceMs: START_MS - 86_400_000, report };
     expect(judgeRecording(status, undefined, START_MS + MINUTE_MS)).toEqual([]);
     expect(judgeRecording({ ...status, report: { ...report, problem: 'no route' } }, undefined, START_MS + 10 * MINUTE_MS)).toEqual([
-      { code: 'changes-behind', measured: 'changes of the last 10m are in no store: no route' },
+      { code: 'changes-behind', measured: 'changes of the last 10m have not reached any store: no route' },
     ]);
     const at = (timeMs: number) => ({ time: new Date(timeMs).toISOString(), revision: '1', lineage: 'L' });
     const gap = { after: at(START_MS - MINUTE_MS), before: at(START_MS), reason: 'compacted' } as const;

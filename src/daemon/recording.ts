@@ -1,6 +1,6 @@
 /**
- * Records the changes between the backups of one cluster, with a job that runs as long as this daemon
- * works for it. When the job needs a full backup, this takes one.
+ * Records the change log of one cluster, with a job that runs as long as this daemon is active for it. Takes a full
+ * backup when the job needs one.
  */
 import { BREAKS, type RecordingReport } from '../changes/report.ts';
 import type { RecoveryWindowJson } from '../changes/window.ts';
@@ -14,22 +14,22 @@ import type { Submitted } from './job-queue.ts';
 import { worksHere } from './leadership.ts';
 
 export interface RecordingStatus {
-  /** How often changes go to the stores. */
+  /** How often changes are uploaded to the stores. */
   readonly everyMs: number;
   readonly keepMs: number;
-  /** When this daemon began to record. Ms since 1970. */
+  /** When this daemon started recording, in Unix milliseconds. */
   readonly sinceMs: number;
-  /** Undefined until the job has begun. */
+  /** Undefined until the job has started. */
   readonly report: RecordingReport | undefined;
 }
 
 const FIRST_RETRY_MS = 2_000;
 const LONGEST_RETRY_MS = 5 * 60_000;
-/** Between two backups because of a break. */
+/** The minimum interval between two backups triggered by a break in the change log. */
 const BACKUP_INTERVAL_MS = 10 * 60_000;
-/** After a backup, the job finds it in the stores within this time. */
+/** The job finds a new backup in the stores within this time. */
 const NOTICE_MS = 30_000;
-/** Changes may be this much later than `changes.every`. */
+/** The lag that is tolerated on top of `changes.every`. */
 const LATE_MS = 5 * 60_000;
 
 const GAUGES = [
@@ -42,7 +42,7 @@ const GAUGES = [
 
 interface Backups {
   readonly backupNow: () => { readonly joined: boolean; readonly job: Submitted<'backup'> };
-  /** The window of recovery has changed: list the stores. */
+  /** Called when the recovery window has changed, to list the stores again. */
   readonly changed: () => void;
 }
 
@@ -53,10 +53,10 @@ export class Recording {
   #run: { readonly id: string; readonly done: Promise<void>; stopped: boolean } | undefined;
   #sinceMs: number | undefined;
   #report: RecordingReport | undefined;
-  /** Breaks of the running job that are counted already. */
+  /** The number of breaks in the running job that have already been counted. */
   #counted = 0;
   #failures = 0;
-  /** Monotonic, like the next one: when the job, and a backup because of a break, may start. */
+  /** The earliest times at which the job, and a backup triggered by a break, may start. Both are on the monotonic clock. */
   #startMs = -Infinity;
   #backupMs = -Infinity;
   #backup: Promise<void> | undefined;
@@ -68,24 +68,24 @@ export class Recording {
     this.#beginCounters();
   }
 
-  /** @param isOther the job must start again, because its settings or secrets have changed */
+  /** @param isOther whether the job must restart because its settings or secrets have changed */
   configure(config: ClusterConfig, isOther: boolean): void {
     this.#config = config;
     this.#beginCounters();
     if (isOther || this.#run === undefined) this.begin('the configuration was reloaded');
   }
 
-  /** Starts the job again with the present configuration. Nothing is lost meanwhile. */
+  /** Restarts the job with the current configuration. No changes are lost in between. */
   begin(reason: string): void {
     this.#stop(reason);
     this.#startMs = -Infinity;
   }
 
-  /** Starts and ends the job, and takes a backup if the job needs one. @returns when to call this again */
+  /** Starts and stops the job, and takes a backup if the job needs one. @returns when to call this again */
   tick(nowMs: number): number {
     const { clock, leadership, stopping } = this.#context;
     if (this.#config.changes.keepMs === undefined || !worksHere(leadership()) || stopping.aborted) {
-      this.#stop('this daemon no longer records the changes');
+      this.#stop('this daemon no longer records the change log');
       this.#forget();
       return Infinity;
     }
@@ -127,7 +127,7 @@ export class Recording {
       this.#startMs = isFailure
         ? clock.monotonicMs() + Math.min(LONGEST_RETRY_MS, retryDelayMs(FIRST_RETRY_MS, this.#failures, random))
         : -Infinity;
-      if (isFailure) logger.warn({ error: result }, 'the recording of changes has ended; the daemon starts it again');
+      if (isFailure) logger.warn({ error: result }, 'change log recording has stopped; the daemon will restart it');
       wake();
     });
     this.#run = run;
@@ -152,13 +152,13 @@ export class Recording {
     if (isNew) wake();
   }
 
-  /** Also if a backup is running: it may have begun before the break. */
+  /** A backup that is already running does not count, because it may have started before the break. */
   #takeBackup(monotonicMs: number): void {
     const { clock, logger, stopping, wake } = this.#context;
     const reason = this.#report?.need?.reason;
     const { joined, job } = this.#backups.backupNow();
     if (!joined) this.#backupMs = monotonicMs + BACKUP_INTERVAL_MS;
-    logger.info({ reason, joined }, 'a backup is taken, because the recorded changes need one');
+    logger.info({ reason, joined }, 'taking a backup, because the change log needs one');
     this.#backup = job.done
       .then(() => clock.sleep(NOTICE_MS, stopping))
       .finally(() => {
@@ -193,24 +193,27 @@ export class Recording {
   }
 }
 
-/** @param window from the last list of the stores */
+/** @param window the recovery window from the last inventory */
 export function judgeRecording(status: RecordingStatus | undefined, window: RecoveryWindowJson | undefined, nowMs: number): Finding[] {
   if (status === undefined) return [];
   const { everyMs, keepMs, sinceMs, report } = status;
   const findings: Finding[] = [];
-  // After a start, the recorder has the same time to catch up.
+  // After a start, the recorder gets the same amount of time to catch up.
   if (nowMs - Math.max(report?.storedMs ?? 0, sinceMs) > 2 * everyMs + LATE_MS) {
     const lagMs = nowMs - (report?.storedMs ?? sinceMs);
-    const why = report?.problem ?? (report?.need === undefined ? undefined : 'they wait for a full backup');
-    const measured = `changes of the last ${formatDurationShort(lagMs)} are in no store${why === undefined ? '' : `: ${why}`}`;
+    const why = report?.problem ?? (report?.need === undefined ? undefined : 'they are waiting for a full backup');
+    const measured = `changes of the last ${formatDurationShort(lagMs)} have not reached any store${why === undefined ? '' : `: ${why}`}`;
     findings.push({ code: 'changes-behind', measured });
   }
-  // A restore of the cluster also leaves a gap, which its operator knows of.
+  // A restore of the cluster also leaves a gap, but the operator knows about that one.
   const gaps = window?.gaps.filter(({ before, reason }) => reason === 'compacted' && Date.parse(before.time) >= nowMs - keepMs) ?? [];
   const last = gaps.at(-1);
   if (last !== undefined) {
-    const more = gaps.length > 1 ? `, nor in ${gaps.length - 1} earlier gaps` : '';
-    findings.push({ code: 'changes-gap', measured: `no moment can be restored between ${last.after.time} and ${last.before.time}${more}` });
+    const more = gaps.length > 1 ? `, or in ${gaps.length - 1} earlier gaps` : '';
+    findings.push({
+      code: 'changes-gap',
+      measured: `point-in-time recovery is not possible between ${last.after.time} and ${last.before.time}${more}`,
+    });
   }
   return findings;
 }

@@ -44,7 +44,7 @@ describe('the daemon', () => {
       members?: () => readonly MemberStatus[];
       random?: () => number;
       probe?: (store: string) => Promise<void>;
-      /** A reload that is asked for while the daemon still starts. */
+      /** A reload that is requested while the daemon is still starting. */
       early?: () => Config;
     } = {},
   ) {
@@ -119,10 +119,10 @@ describe('the daemon', () => {
       ended: () => ended,
       reload: async (make: () => Config) => {
         next = make;
-        const outcomes = (): number => lines.filter(({ message }) => /is reloaded|is refused/.test(message)).length;
+        const outcomes = (): number => lines.filter(({ message }) => /was reloaded|is refused/.test(message)).length;
         const before = outcomes();
         hangup();
-        while (outcomes() === before) await settle(); // it touches the disk and the network, which no fake clock moves
+        while (outcomes() === before) await settle(); // A reload uses the disk and the network, which the fake clock does not control.
         await settle();
       },
     };
@@ -147,7 +147,7 @@ describe('the daemon', () => {
     await expect(fetch(`${url}/healthz`)).rejects.toThrow('fetch failed');
   });
 
-  test('ends with an error after an upgrade of the program, so that systemd starts the new one', async () => {
+  test('exits with an error after the binary is upgraded, so that systemd starts the new version', async () => {
     const { daemon, clock, notices } = await start({
       answer: () => {
         throw new ProgramReplaced('failed', 'another version is installed');
@@ -189,7 +189,7 @@ describe('the daemon', () => {
     expect(jobs.backups().map(({ job }) => job.request.cluster)).toEqual(['a', 'b']);
   });
 
-  test('an exception in the turn of one cluster is logged, and the schedules of all clusters go on', async () => {
+  test("logs an exception in one cluster's tick, and the schedules of all clusters continue", async () => {
     let calls = 0;
     const { clock, jobs, lines, ended } = await start({
       config: daemonConfig(folder, [clusterConfig({ name: 'a' }), clusterConfig({ name: 'b' })], {
@@ -204,7 +204,7 @@ describe('the daemon', () => {
     await clock.advance(30_010);
     expect(jobs.backups().map(({ job }) => job.request.cluster)).toEqual(['b']);
     expect(lines.find(({ level }) => level === 'error')).toMatchObject({
-      message: expect.stringContaining('unexpected error in the work for this cluster'),
+      message: expect.stringContaining('unexpected error in a task for this cluster'),
       fields: { cluster: 'a', part: 'backups', error: { message: 'a defect' } },
     });
     await clock.advance(MINUTE);
@@ -212,7 +212,7 @@ describe('the daemon', () => {
     expect(ended()).toBe(false);
   });
 
-  test('starts maintenance at once under NOSPACE, and is not ready until the cure', async () => {
+  test('starts maintenance immediately under NOSPACE, and is not ready until the cluster has recovered', async () => {
     let armed = true;
     const members = (): readonly MemberStatus[] => [memberStatus(armed)];
     const config = daemonConfig(folder, [clusterConfig({ maintenance: maintenanceConfig({ enabled: true }) })]);
@@ -249,7 +249,7 @@ describe('the daemon', () => {
         clusterConfig({ name: 'comes' }),
       ]),
     );
-    expect(said('the configuration is reloaded')).toBe(true);
+    expect(said('the configuration was reloaded')).toBe(true);
     expect(notices).toContain('RELOADING=1');
     expect(campaigns).toEqual(['+goes', '+stays', '-goes', '+comes']);
     expect(running.signal.aborted).toBe(false);
@@ -259,7 +259,7 @@ describe('the daemon', () => {
     expect(await (await fetch(`${url}/metrics`)).text()).not.toContain('cluster="goes"');
   });
 
-  test('takes a backup at once if the store is at another place since the reload, and empty', async () => {
+  test('takes a backup immediately if a reload moves the store to an empty location', async () => {
     let newestMs: number | undefined = START + MINUTE;
     const { clock, jobs, reload, notices } = await start({
       answer: ({ verb }) => (verb === 'survey' ? surveyResult(newestMs) : undefined),
@@ -299,13 +299,13 @@ describe('the daemon', () => {
     expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/^etcd_warden_config_reload_failed 0$/m);
   });
 
-  test('reports a failed reload that was requested during the start', async () => {
+  test('reports a failed reload that was requested during startup', async () => {
     const { said, url } = await start({
       early: () => {
         throw new WardenError('config-invalid', 'bad');
       },
     });
-    while (!said('the new configuration is refused; the old one stays in force')) await settle();
+    while (!said('the new configuration is refused; the old one stays in effect')) await settle();
     expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/^etcd_warden_config_reload_failed 1$/m);
   });
 
@@ -319,7 +319,7 @@ describe('the daemon', () => {
     expect((await fetch(`${url}/healthz`)).status).toBe(200);
   });
 
-  test('refuses another state folder, which needs a restart, and names both', async () => {
+  test('refuses a different state directory, which needs a restart, and names both directories', async () => {
     const { clock, jobs, reload, lines, url } = await start();
     await reload(() => daemonConfig(join(folder, 'other'), [clusterConfig(), clusterConfig({ name: 'new' })]));
     expect(lines.find(({ message }) => message.includes('refused'))?.fields['error']).toMatchObject({
@@ -335,17 +335,17 @@ describe('the daemon', () => {
     expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/^etcd_warden_config_reload_failed 0$/m);
   });
 
-  test('says that another log level needs a restart', async () => {
+  test('warns that a different log level needs a restart', async () => {
     const { reload, said } = await start();
     await reload(() => daemonConfig(folder, undefined, { log: { level: 'debug', format: 'json' } }));
-    expect(said('log.level and log.format change only with a restart')).toBe(true);
+    expect(said('changes to log.level and log.format require a restart')).toBe(true);
   });
 
-  test('is not ready while the disk of a store hangs, says what is stuck, and lists the stores again when it answers', async () => {
+  test("is not ready while a store's disk hangs, reports what is stuck, and lists the stores again when it responds", async () => {
     const frozen = Promise.withResolvers<void>();
     const { clock, jobs, url } = await start({ probe: async () => frozen.promise });
     await clock.advance(5 * MINUTE);
-    const measured = `the disk of ${folder} has not answered for 5m`;
+    const measured = `the disk of ${folder} has not responded for 5m`;
     expect(await (await fetch(`${url}/readyz`)).json()).toMatchObject({
       ready: false,
       reasons: [{ code: 'store-hangs', message: measured }],
@@ -385,7 +385,7 @@ describe('the daemon', () => {
     expect(second.jobs.backups()).toHaveLength(1);
   });
 
-  test('feeds the watchdog of systemd, and reports its status', async () => {
+  test('notifies the systemd watchdog, and reports its status', async () => {
     const { clock, notices } = await start({ watchdogMs: 60_000 });
     await clock.advance(2 * MINUTE);
     const fed = notices.filter((line) => line === 'WATCHDOG=1').length;
@@ -394,13 +394,13 @@ describe('the daemon', () => {
     expect(notices.find((line) => line.includes('backing up'))).toBeDefined();
   });
 
-  test('does not start if its address is taken', async () => {
+  test('does not start if its address is in use', async () => {
     const { url } = await start();
     const config = daemonConfig(folder, undefined, { http: { details: 'loopback', listen: url.replace('http://', '') } });
     await expect(start({ config })).rejects.toMatchObject({ code: 'address-unusable' });
   });
 
-  test('serves the API, which refuses backups during the stop', async () => {
+  test('serves the API, which refuses backups during shutdown', async () => {
     const token = { origin: 'test', read: () => 'let-me-in' };
     const port = await freePort();
     const config = daemonConfig(folder, undefined, {

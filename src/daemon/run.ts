@@ -1,4 +1,4 @@
-/** The life of the daemon: it starts, answers HTTP requests, reloads its configuration, and stops. */
+/** The daemon's lifecycle: it starts, serves HTTP requests, reloads its configuration, and shuts down. */
 import { mkdir } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type { Config } from '../config/types.ts';
@@ -40,13 +40,13 @@ import { observeWithClient, type Observe } from './observer.ts';
 
 export interface DaemonOptions {
   readonly config: Config;
-  /** Reads the configuration again. Rejects if it has errors. */
+  /** Re-reads the configuration. Rejects if it has errors. */
   readonly reload: () => Promise<Config>;
   readonly logger: Logger;
   /** Stops the daemon. */
   readonly signal: AbortSignal;
   readonly version: string;
-  /** Called when the listeners are open and the schedules run. */
+  /** Called when the listeners are open and the schedules are running. */
   readonly onReady?: (addresses: { readonly probes: string | undefined; readonly api: string | undefined }) => void;
   /** Tests replace these. */
   readonly ports?: Partial<DaemonPorts>;
@@ -59,26 +59,26 @@ export interface DaemonPorts {
   readonly startLeadership: StartLeadership;
   readonly observe: Observe;
   readonly readQuota: ReadQuota;
-  /** Undefined: each look counts one election at most. */
+  /** If undefined, each probe counts at most one election. */
   readonly electionCounter: ElectionCounter | undefined;
   readonly notifier: Notifier;
   readonly send: typeof send;
   readonly random: () => number;
-  /** Calls `reload` at each SIGHUP. @returns a function that ends this */
+  /** Calls `reload` on every SIGHUP. @returns a function that removes the handler */
   readonly onHangup: (reload: () => void) => () => void;
 }
 
-/** The daemon starts without its state folder when the disk hangs. */
+/** If the disk hangs for this long, the daemon starts without its state directory. */
 const STATE_MS = 20_000;
-/** How often the listeners read their certificate and token again, and the daemon looks for replaced files. */
+/** How often the listeners re-read their certificate and token, and the daemon checks for replaced files. */
 const REFRESH_INTERVAL_MS = 60_000;
-/** Running jobs may use this share of the grace period. Then the daemon tells them to stop. */
+/** Running jobs may use this share of the grace period before the daemon stops them. */
 const FINISH_SHARE = 0.5;
 
 /**
  * Runs until the signal aborts.
- * @throws WardenError `config-invalid` or `address-unusable`, before any work starts; `failed` after an upgrade of the
- *   program or a replacement of mounted files, so that a supervisor starts it again
+ * @throws WardenError `config-invalid` or `address-unusable`, before any work starts; `failed` after the binary is
+ *   upgraded or mounted files are replaced, so that a supervisor restarts the daemon
  */
 export async function runDaemon(options: DaemonOptions): Promise<void> {
   const replaced = new AbortController();
@@ -107,7 +107,7 @@ class Daemon {
   #loadedMs: number;
   #reloading: Promise<void> = Promise.resolve();
 
-  /** @param end called when only a new process can go on */
+  /** @param end called when the daemon must be restarted to continue */
   constructor(options: DaemonOptions, end: (error: WardenError) => void) {
     const { config, logger, signal } = options;
     this.#end = end;
@@ -167,7 +167,7 @@ class Daemon {
     const { clock, onHangup, notifier } = this.#ports;
     const { signal, version, onReady } = this.#options;
     await this.#listeners.apply(this.#config);
-    // A reload during the start waits until all clusters are there.
+    // A reload during startup waits until all clusters are initialized.
     const started = Promise.withResolvers<void>();
     this.#reloading = started.promise;
     const removeHangup = onHangup(() => this.#hangup());
@@ -184,7 +184,7 @@ class Daemon {
         const address = this.#listeners.address(name);
         return address && formatAddress(address);
       });
-      this.#logger.info({ version, clusters: Object.keys(this.#config.clusters), probes, api }, 'etcd-warden runs');
+      this.#logger.info({ version, clusters: Object.keys(this.#config.clusters), probes, api }, 'etcd-warden is running');
       await notifier.send('READY=1', statusLine('started'));
       onReady?.({ probes, api });
       const reporting = reportStatus(notifier, clock, () => this.#systemdStatus(), signal);
@@ -205,7 +205,7 @@ class Daemon {
     this.#others.tick(configured.every(({ survey }) => survey !== undefined));
     const statuses = [...configured, ...this.#others.watched()];
     const ready = this.#ready(statuses);
-    // The problems of a dismissed cluster are over, and not those of another daemon.
+    // The problems of a dismissed cluster are resolved. They have not passed to another daemon.
     const ours = new Set([
       ...statuses.filter(({ leadership }) => worksHere(leadership)).map(({ cluster }) => cluster),
       ...this.#others.dismissed,
@@ -216,12 +216,12 @@ class Daemon {
     this.#messenger.update(conditionsOf(statuses, ready, Object.fromEntries(advised)), (cluster) => ours.has(cluster));
   }
 
-  /** A defect in the judgement must not stop the backups. */
+  /** A bug in the evaluation must not stop the backups. */
   #findingsOf(status: ClusterStatus): readonly Finding[] {
     try {
       return findingsOf(status, this.#ports.clock.now());
     } catch (error) {
-      this.#logger.error({ cluster: status.cluster, error: asError(error) }, 'unexpected error while judging the state of a cluster');
+      this.#logger.error({ cluster: status.cluster, error: asError(error) }, 'unexpected error while evaluating the state of a cluster');
       return [];
     }
   }
@@ -244,25 +244,28 @@ class Daemon {
       this.#messenger.configure(config.notify);
       this.#loadedMs = this.#ports.clock.now();
       await this.#apply(config);
-      this.#logger.info({ clusters: Object.keys(config.clusters) }, 'the configuration is reloaded');
+      this.#logger.info({ clusters: Object.keys(config.clusters) }, 'the configuration was reloaded');
     } catch (thrown) {
       this.#metrics.set('etcd_warden_config_reload_failed', {}, 1);
       const error = asError(thrown);
       const problems = 'problems' in error ? error.problems : undefined;
-      this.#logger.error({ error, problems }, 'the new configuration is refused; the old one stays in force');
+      this.#logger.error({ error, problems }, 'the new configuration is refused; the old one stays in effect');
     }
     if (!this.#options.signal.aborted) await notifier.send('READY=1');
   }
 
-  /** The memory of the schedules, drills and local stores is in the state folder. Two halves of it would contradict each other. */
+  /**
+   * The state directory holds the state of the schedules, drills and local stores. If it were split over two
+   * directories, they would contradict each other.
+   */
   #requireSameState({ stateDir, log }: Config): void {
     const before = this.#config;
     if (resolve(stateDir) !== resolve(before.stateDir))
       throw new WardenError('config-invalid', `stateDir cannot change from ${before.stateDir} to ${stateDir} while the daemon runs`, {
-        hint: 'move the folder if you want to keep what the daemon remembers, then restart the daemon',
+        hint: "move the directory if you want to keep the daemon's state, then restart the daemon",
       });
     if (log.level !== before.log.level || log.format !== before.log.format)
-      this.#logger.warn({ ...log }, 'log.level and log.format change only with a restart');
+      this.#logger.warn({ ...log }, 'changes to log.level and log.format require a restart');
   }
 
   async #apply(config: Config): Promise<void> {
@@ -273,7 +276,7 @@ class Daemon {
     } catch (error) {
       this.#logger.warn(
         { error: asError(error) },
-        'the state folder cannot be created; after a restart the daemon reads the stores instead',
+        'cannot create the state directory; after a restart, the daemon will read the stores instead',
       );
     }
     this.#queue.setHeavyLimit(daemon.heavyJobs);
@@ -282,7 +285,7 @@ class Daemon {
     await this.#scheduler.apply(config);
     this.#metrics.set('etcd_warden_config_loaded_timestamp_seconds', {}, this.#loadedMs / 1000);
     this.#metrics.set('etcd_warden_config_reload_failed', {}, 0);
-    // A file that is replaced later must be seen to differ, so this comes before the daemon is ready.
+    // Records the baseline before the daemon is ready, so that a file that is replaced later is detected.
     await this.#lookAtMounts();
   }
 
@@ -292,7 +295,7 @@ class Daemon {
       const reason = await this.#mountedFiles.look(Object.values(this.#config.clusters), signal);
       if (reason !== undefined && !signal.aborted) this.#end(reason);
     } catch (error) {
-      this.#logger.warn({ error: asError(error) }, 'the daemon cannot tell whether the node has replaced its certificates');
+      this.#logger.warn({ error: asError(error) }, 'cannot determine whether the node has replaced its certificates');
     }
   }
 
@@ -307,11 +310,11 @@ class Daemon {
     const closed = Promise.all([this.#queue.close(), this.#scheduler.close(), this.#others.close()]).finally(() => ended.abort());
     await clock.sleep(graceMs * FINISH_SHARE, ended.signal);
     if (!ended.signal.aborted) {
-      this.#logger.warn({ running: this.#queue.running }, 'running jobs are stopped because half of the grace period is over');
+      this.#logger.warn({ running: this.#queue.running }, 'stopping the running jobs, because half of the grace period has elapsed');
       this.#queue.stop('the daemon is stopping');
     }
     await closed;
-    // Only now, because a standby could not start while a job here still holds the lock of the cluster.
+    // Resign only now, because a standby could not start while a job here still holds the cluster lock.
     await this.#scheduler.resign();
     await this.#reloading;
     this.#logger.info({}, 'stopped');
@@ -319,9 +322,9 @@ class Daemon {
 
   #systemdStatus(): SystemdStatus {
     const sinceTickMs = this.#scheduler.sinceTickMs();
-    // The daemon kills a silent job after STALL_MS. If the job is still there, the daemon does not work.
+    // The daemon kills a stalled job after STALL_TIMEOUT_MS. If the job is still running, the daemon itself is stuck.
     const works = sinceTickMs < SCHEDULER_STUCK_MS && this.#queue.longestSilenceMs() < STALL_MS + SCHEDULER_STUCK_MS;
-    if (!works) this.#logger.error({ sinceTickMs }, 'the daemon makes no progress, so it does not feed the watchdog');
+    if (!works) this.#logger.error({ sinceTickMs }, 'the daemon is making no progress, so it has stopped notifying the systemd watchdog');
     const statuses = this.#statuses();
     return { works, text: statusText(statuses, this.#ready(), this.#ports.clock.now()), passing: statuses.some(isListing) };
   }
@@ -330,7 +333,7 @@ class Daemon {
     return {
       ready: () => this.#ready(),
       metrics: async () => {
-        this.#metrics.set('etcd_warden_ready', {}, this.#ready().ready ? 1 : 0); // as /readyz answers now
+        this.#metrics.set('etcd_warden_ready', {}, this.#ready().ready ? 1 : 0); // This matches the current /readyz response.
         return { contentType: this.#metrics.contentType, body: await this.#metrics.text() };
       },
       page: () => this.#page(),
@@ -364,11 +367,11 @@ class Daemon {
       },
       startBackup: (name) => {
         const runner = this.#scheduler.get(name);
-        // The listeners open before the clusters are there.
+        // The listeners open before the clusters are initialized.
         if (runner === undefined) return { outcome: Object.hasOwn(this.#config.clusters, name) ? 'starting' : 'unknown-cluster' };
         if (signal.aborted) return { outcome: 'stopping' };
         const { joined, job } = runner.backupNow();
-        this.#logger.info({ cluster: name, job: job.id, joined }, 'the API asked for a backup');
+        this.#logger.info({ cluster: name, job: job.id, joined }, 'a backup was requested through the API');
         return { outcome: joined ? 'joined' : 'started', job: job.id };
       },
       job: (id) => {
@@ -387,7 +390,7 @@ class Daemon {
     };
   }
 
-  /** Of all clusters that this daemon answers for. */
+  /** Returns the status of all clusters that this daemon is responsible for. */
   #statuses(): ClusterStatus[] {
     return [...this.#scheduler.statuses(), ...this.#others.watched()];
   }
@@ -409,7 +412,7 @@ class Daemon {
   }
 }
 
-/** Problems of the daemon itself. */
+/** Returns the problems of the daemon itself. */
 function ownFindings({ reasons }: ReadyReport): Finding[] {
   return reasons.flatMap(({ cluster, code, message }) =>
     cluster === undefined && Object.hasOwn(FINDINGS, code) ? [{ code: code as Finding['code'], measured: message }] : [],

@@ -1,4 +1,4 @@
-/** Gives each job of the queue its process, without what hangs. */
+/** Executes each job from the queue in a child process, and keeps it away from hung stores. */
 import { resolve } from 'node:path';
 import { packConfig } from '../config/pack.ts';
 import type { Config, StoreConfig } from '../config/types.ts';
@@ -14,26 +14,26 @@ import { disksOf, Recorders } from './recorders.ts';
 import type { OpenProcess, ProcessOptions } from './shared-process.ts';
 import { Workers } from './workers.ts';
 
-/** What the daemon knows about things that hang. */
+/** What the daemon knows about hung disks and processes. */
 export interface Hanging {
   readonly disks: Pick<Disks, 'hung' | 'suspect' | 'follow'>;
   readonly givenUp: Pick<GivenUpJobs, 'known' | 'add'>;
 }
 
-/** Part of the grace period between the request to stop and SIGTERM (see FINISH_SHARE in run.ts). */
+/** The share of the grace period between the stop request and SIGTERM (see FINISH_SHARE in daemon.ts). */
 const STOP_SHARE = 0.3;
-/** Part of the grace period: all of it is over when the last job is given up. */
+/** The share of the grace period to wait after SIGKILL. The whole period has elapsed when the last job is abandoned. */
 const GIVE_UP_SHARE = 0.05;
-/** For a job that uses a disk that hangs: longer than the time limit of a call to a disk (store/local/wait.ts). */
+/** The stall timeout for a job that uses a hung disk. It is longer than the timeout of a disk operation (store/local/wait.ts). */
 const HUNG_MS = 3 * 60_000;
-/** A probe waits until its disk answers. The longest time of a timer. */
+/** A probe waits until its disk responds, so it uses the maximum timer delay. */
 const NEVER_MS = 2 ** 31 - 1;
-/** While they record, jobs report every few seconds. */
+/** Recorder jobs report every few seconds. */
 const RECORDERS_STALL_MS = 5 * 60_000;
-/** One for each disk of a store that hangs, and enough for the others. Node has four by default. */
+/** One thread for each hung store disk, and enough for the other disks. Node has four by default. */
 const RECORDERS_THREADS = '8';
 
-/** They usually take seconds. No process can raise its priority again, so those with a low one have processes of their own. */
+/** These jobs usually take seconds. A process cannot raise its priority again, so low-priority jobs use separate processes. */
 const SMALL: Readonly<Partial<Record<Verb, 'normal' | 'low'>>> = {
   survey: 'normal',
   prune: 'normal',
@@ -46,7 +46,7 @@ const SMALL: Readonly<Partial<Record<Verb, 'normal' | 'low'>>> = {
   join: 'low',
 };
 
-/** Reads secrets for each job, so that a changed secret needs no reload. */
+/** Reads the secrets for each job, so that a changed secret needs no reload. */
 export function childRunner(config: () => Config, logger: Logger, { disks, givenUp }: Hanging): Runner {
   const stopMs = (): number => config().daemon.graceMs * STOP_SHARE;
   const follow = (tell: (folder: string) => void): (() => void) => disks.follow(tell);
@@ -63,7 +63,7 @@ export function childRunner(config: () => Config, logger: Logger, { disks, given
       configuration: emptyConfiguration(config()),
       logger,
       progress: () => undefined,
-      // Its last job has had its time already.
+      // The last hosted job has already had its grace period.
       stopMs: () => stopMs() / 3,
       follow,
       giveUpMs: giveUpMs(signal),
@@ -74,14 +74,14 @@ export function childRunner(config: () => Config, logger: Logger, { disks, given
     });
   const openWorker: OpenProcess = (options) =>
     host(options, {
-      name: () => (options.latest().job.verb === 'doctor' ? 'the process that examines clusters' : nameOf(options.latest().job)),
+      name: () => (options.latest().job.verb === 'doctor' ? 'the doctor process' : nameOf(options.latest().job)),
       silent: (forMs) => options.latest().silent?.(forMs) === true,
       givenUp: (pid) => options.latest().givenUp?.(pid),
     });
   const workers = { normal: new Workers(openWorker), low: new Workers(openWorker) };
   const recorders = new Recorders((options) =>
     host(options, {
-      name: () => 'the process that records changes',
+      name: () => 'the change log recorder process',
       stallMs: RECORDERS_STALL_MS,
       environment: { UV_THREADPOOL_SIZE: RECORDERS_THREADS, ...process.env },
       givenUp: (pid) => giveUp(pid, { verb: 'record', request: { cluster: NO_CLUSTER } }, foldersOf(Object.values(config().stores))),
@@ -114,23 +114,23 @@ export function childRunner(config: () => Config, logger: Logger, { disks, given
     };
     if (verb === 'doctor') return workers.normal.runTogether({ ...options, ...hanging });
     const priority = SMALL[verb];
-    // After a call that hangs, a thread of the process may be missing.
+    // After a hung call, one of the process's threads may still be blocked.
     if (priority !== undefined) return workers[priority].run({ ...options, ...hanging }, () => disks.hung.length === 0);
     return runInChild({ ...options, ...hanging, follow, giveUpMs: giveUpMs(hooks.signal) });
   };
 }
 
-/** Absolute paths of local stores. */
+/** Returns the absolute paths of the local stores. */
 function foldersOf(stores: readonly StoreConfig[]): string[] {
   return stores.flatMap((store) => (store.type === 'local' ? [resolve(store.path)] : []));
 }
 
-/** For a process that gets no cluster and no store, or gets them later. */
+/** Returns the configuration for a process that gets no cluster and no store, or gets them later. */
 function emptyConfiguration(config: Config): string {
   return packConfig({ ...configurationFor(NO_CLUSTER, config), clusters: {}, stores: {} });
 }
 
-/** Asks the disk of a local store, in a process that lives as long as the disk hangs. */
+/** Probes the disk of a local store, in a process that lives as long as the disk hangs. */
 export function childProbe(config: () => Config, logger: Logger): ProbeDisk {
   return async ({ path }, asked, signal) => {
     let pid = 0;

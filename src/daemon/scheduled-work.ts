@@ -1,4 +1,4 @@
-/** Work for one cluster that follows a schedule, with one run at a time. */
+/** Runs a scheduled task for one cluster, one run at a time. */
 import type { Schedule } from '../config/types.ts';
 import { asError } from '../errors.ts';
 import type { ClusterContext } from './cluster-context.ts';
@@ -30,7 +30,7 @@ export class ScheduledWork {
   }
 
   /**
-   * @param due gets the latest slot. Undefined: nothing is due
+   * @param due receives the latest slot, and returns the task to run, or undefined if nothing is due
    * @returns when to call this again
    */
   tick(nowMs: number, due: (slotMs: number | undefined) => (() => Promise<void>) | undefined): number {
@@ -38,7 +38,7 @@ export class ScheduledWork {
     if (this.#slots === undefined) return Infinity;
     if (this.#run === undefined && !stopping.aborted && clockIsSet(nowMs)) {
       this.#run = due(this.#slots.latest(nowMs))?.()
-        .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error in scheduled work'))
+        .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error in a scheduled task'))
         .finally(() => {
           this.#run = undefined;
           this.#ended();

@@ -1,4 +1,4 @@
-/** Runs all configured clusters: it calls `tick` of each one whenever work may be due. */
+/** Drives all configured clusters: it calls each controller's `tick` whenever work may be due. */
 import { createHash } from 'node:crypto';
 import { packConfig } from '../config/pack.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
@@ -9,25 +9,28 @@ import { configurationFor } from './environment.ts';
 import { beginCounters } from './job-metrics.ts';
 
 const OBSERVE_INTERVAL_MS = 60_000;
-/** The pause after each round, as a multiple of its time, so that many clusters cost little. The loop still reacts within a second. */
+/**
+ * The pause after each iteration, as a multiple of its duration, which limits CPU use with many clusters. The loop
+ * still reacts within a second.
+ */
 const PAUSE_FACTOR = 20;
 const LONGEST_PAUSE_MS = 1_000;
-/** Hundreds of clusters are asked within seconds. */
+/** At this rate, hundreds of clusters are probed within seconds. */
 const LOOKS_AT_ONCE = 8;
 const LOOKS_EVERY_MS = 100;
-/** For so long after a request for the status page, the members are asked as often as the page asks the daemon. */
+/** For this long after a request for the status page, the members are probed as often as the page polls the daemon. */
 const WATCHED_MS = 60_000;
 const WATCHED_INTERVAL_MS = 10_000;
 
 export class Scheduler {
   readonly #ports: Omit<RunnerPorts, 'wake'>;
   readonly #runners = new Map<string, ClusterRunner>();
-  /** By cluster: where its stores are. */
+  /** Per cluster: the locations of its stores. */
   readonly #places = new Map<string, string>();
-  /** By cluster: a hash of all that its recorder gets to know. */
+  /** Per cluster: a hash of the configuration that its recorder receives. */
   readonly #settings = new Map<string, string>();
   #wake = new AbortController();
-  /** Monotonic, like the next one. */
+  /** This time and the next are on the monotonic clock. */
   #tickedMs: number;
   #observedMs = -Infinity;
   #watchedMs = -Infinity;
@@ -37,7 +40,7 @@ export class Scheduler {
     this.#tickedMs = ports.clock.monotonicMs();
   }
 
-  /** Adds and removes clusters, and gives the others their new configuration. */
+  /** Adds and removes clusters, and reconfigures the remaining ones. */
   async apply(config: Config): Promise<void> {
     const { clusters, stores, stateDir } = config;
     const { logger, metrics } = this.#ports;
@@ -83,9 +86,9 @@ export class Scheduler {
       try {
         afterTick();
       } catch (error) {
-        logger.error({ error: asError(error) }, 'unexpected error while reporting the state of the clusters; the schedules go on');
+        logger.error({ error: asError(error) }, 'unexpected error while reporting the state of the clusters; the schedules continue');
       }
-      // Each cluster wakes the loop several times a minute, and each time it looks at all of them.
+      // Each cluster wakes the loop several times a minute, and every iteration ticks all clusters.
       const pauseMs = Math.min(LONGEST_PAUSE_MS, (clock.monotonicMs() - this.#tickedMs) * PAUSE_FACTOR);
       if (pauseMs > 0) await clock.sleep(pauseMs, signal);
       // The lower limit prevents a busy loop if a wrong time is ever returned.
@@ -94,7 +97,7 @@ export class Scheduler {
     }
   }
 
-  /** A few at a time: hundreds of looks at once would need much memory, and delay everything else. */
+  /** Probes in batches: hundreds of concurrent probes would need a lot of memory and delay everything else. */
   async #observe(runners: readonly ClusterRunner[], signal: AbortSignal): Promise<void> {
     for (const [index, runner] of runners.entries()) {
       if (index > 0 && index % LOOKS_AT_ONCE === 0) await this.#ports.clock.sleep(LOOKS_EVERY_MS, signal);
@@ -103,7 +106,7 @@ export class Scheduler {
     }
   }
 
-  /** A person looks at the status page, so what it shows must be seconds old. */
+  /** Called when the status page is viewed, so that its data is at most a few seconds old. */
   watched(): void {
     this.#watchedMs = this.#ports.clock.monotonicMs();
     if (this.#watchedMs - this.#observedMs >= WATCHED_INTERVAL_MS) this.wake();
@@ -118,7 +121,7 @@ export class Scheduler {
     return this.#runners.get(cluster);
   }
 
-  /** The disk of a local store answers again: its backups may be behind. */
+  /** Called when the disk of a local store responds again, because its backups may be behind. */
   storeAnswers(store: string): void {
     for (const runner of this.#runners.values()) runner.storeAnswers(store);
   }
@@ -127,7 +130,7 @@ export class Scheduler {
     return [...this.#runners.values()].map((runner) => runner.status());
   }
 
-  /** Time since the loop last ran. */
+  /** Returns the time since the loop last ran. */
   sinceTickMs(): number {
     return this.#ports.clock.monotonicMs() - this.#tickedMs;
   }
@@ -137,7 +140,7 @@ export class Scheduler {
     await Promise.all([...this.#runners.values()].map((runner) => runner.close()));
   }
 
-  /** Lets the standbys take over at once. */
+  /** Lets the standbys take over immediately. */
   async resign(): Promise<void> {
     await Promise.allSettled([...this.#runners.values()].map((runner) => runner.resign()));
   }
@@ -146,7 +149,7 @@ export class Scheduler {
     this.#runners.delete(name);
     this.#settings.delete(name);
     await runner.resign();
-    // A job that still runs may set metrics at its end.
+    // A job that is still running may set metrics when it finishes.
     void runner.close().then(() => {
       if (!this.#runners.has(name)) this.#ports.metrics.forgetCluster(name);
     });

@@ -1,4 +1,4 @@
-/** The job's side of the IPC channel: it receives the job, runs it, answers once and exits. */
+/** The job's side of the IPC channel: it receives the job, runs it, sends one result and exits. */
 import { constants, setPriority } from 'node:os';
 import { unpackConfig } from '../config/pack.ts';
 import type { JobContext, ProgressEvent } from '../context.ts';
@@ -19,7 +19,7 @@ type Send = (message: ChildMessage) => void;
 
 export function serveJob(runJob: RunJob): void {
   const own = new Served(runJob, send);
-  /** Jobs that share this process (shared-process.ts). */
+  /** The jobs that share this process (shared-process.ts). */
   const guests = new Map<string, Served>();
   const abort = (reason: string): void => {
     for (const job of [own, ...guests.values()]) job.abort(reason);
@@ -56,16 +56,16 @@ export function serveJob(runJob: RunJob): void {
     setTimeout(() => process.exit(130), ORPHAN_MS).unref();
     if (!own.hasStarted) process.exit(130);
   });
-  // Node prints its warnings where nothing reads them. This one tells of a leak.
+  // Node prints its warnings where nothing reads them. This warning indicates a leak.
   process.on('warning', (warning) => {
-    if (warning.name === 'MaxListenersExceededWarning') ipcLogger({}, send).warn({ error: warning }, 'Node.js has a warning');
+    if (warning.name === 'MaxListenersExceededWarning') ipcLogger({}, send).warn({ error: warning }, 'Node.js emitted a warning');
   });
   process.on('SIGTERM', () => abort('the job received SIGTERM'));
   // Ctrl-C sends SIGINT to the jobs too, but the daemon decides when its jobs stop.
   process.on('SIGINT', () => {});
 }
 
-/** One job of this process. */
+/** One job that runs in this process. */
 class Served {
   readonly #runJob: RunJob;
   readonly #send: Send;
@@ -79,7 +79,7 @@ class Served {
     this.#send = send;
   }
 
-  /** The last message. Never rejects. */
+  /** The final message. Never rejects. */
   get answer(): Promise<ChildMessage> {
     return this.#answer.promise;
   }
@@ -102,10 +102,10 @@ class Served {
 
   async #run({ job, configuration, environment }: StartMessage): Promise<ChildMessage> {
     const { lane, exclusive } = JOBS[job.verb];
-    // Nothing waits for these jobs, so etcd on this machine and other backups get the processor first.
+    // Nothing waits for these jobs, so etcd on this host and other backups get the CPU first.
     if (lane === 'afterwards' && !exclusive) setLowPriority();
     process.title = `etcd-warden ${job.verb}${lane === 'record' ? '' : ` ${job.request.cluster}`}`.trim();
-    // Credentials for object stores. /proc shows only the environment with which the process was started.
+    // These are the credentials for object stores. /proc shows only the environment with which the process was started.
     Object.assign(process.env, environment);
     try {
       const config = unpackConfig(configuration);
@@ -164,7 +164,7 @@ function ipcLogger(bound: Readonly<Record<string, unknown>>, send: Send): Logger
   };
 }
 
-/** Sends each new step at once, but the growing byte count of one step only four times a second. */
+/** Sends each new step immediately, but the growing byte count of a step only four times a second. */
 function throttledProgress(send: Send): (event: ProgressEvent) => void {
   let lastMs = -Infinity;
   let lastStep = '';

@@ -1,4 +1,4 @@
-/** One child process for many jobs, at the same time or in sequence. It begins with the first job. */
+/** One child process that hosts many jobs, concurrently or in sequence. It starts with the first job. */
 import { randomUUID } from 'node:crypto';
 import { asError, WardenError } from '../errors.ts';
 import { version } from '../version.ts';
@@ -10,15 +10,15 @@ export interface GuestOptions extends Pick<
   ChildOptions,
   'job' | 'configuration' | 'logger' | 'progress' | 'alive' | 'signal' | 'silent' | 'givenUp'
 > {
-  /** How long the job may take to stop. Then the whole process ends, with its other jobs. */
+  /** How long the job may take to stop. After that, the whole process is terminated, along with its other jobs. */
   readonly stopMs: () => number;
 }
 
 export interface ProcessOptions extends Pick<ChildOptions, 'signal'> {
   readonly guests: Guests;
-  /** Gets the id of the process. */
+  /** Called with the process ID. */
   readonly started: (pid: number) => void;
-  /** The job that began last. */
+  /** Returns the job that started last. */
   readonly latest: () => GuestOptions;
 }
 
@@ -41,9 +41,10 @@ export class SharedProcess {
   #leaving: NodeJS.Timeout | undefined;
 
   /**
-   * @param first the job that it is opened for: `run` it at once
-   * @param options.ended gets why the process ended, unless it had no jobs any more, and the clusters whose jobs ended with it
-   * @param options.lingerMs how long it waits for another job
+   * @param first the job for which the process is started; `run` it immediately
+   * @param options.ended called if the process exits while it still has jobs, with the reason and the clusters of those
+   *   jobs
+   * @param options.lingerMs how long the process waits for another job
    */
   constructor(
     open: OpenProcess,
@@ -63,7 +64,8 @@ export class SharedProcess {
       this.#stop.abort();
       const left = [...this.#guests.values()];
       if (left.length === 0) return;
-      const error = thrown instanceof WardenError ? thrown : new WardenError('job-crashed', asError(thrown ?? 'the process ended').message);
+      const error =
+        thrown instanceof WardenError ? thrown : new WardenError('job-crashed', asError(thrown ?? 'the process exited').message);
       ended(
         error,
         left.map(({ cluster }) => cluster),
@@ -74,18 +76,18 @@ export class SharedProcess {
     open({ signal: this.#stop.signal, guests, started, latest: () => this.#latest }).then(() => end(), end);
   }
 
-  /** Whether it takes more jobs. */
+  /** Whether the process accepts more jobs. */
   get isOpen(): boolean {
     return !this.#stop.signal.aborted;
   }
 
-  /** It gets no more jobs, and ends with those that it has. */
+  /** Drains the process: it gets no more jobs, and exits when the current jobs finish. */
   retire(): void {
     this.#lingerMs = 0;
     if (this.#guests.size === 0) this.close();
   }
 
-  /** Ends all its jobs. */
+  /** Terminates the process and all its jobs. */
   close(): void {
     clearTimeout(this.#leaving);
     this.#stop.abort();
@@ -99,9 +101,9 @@ export class SharedProcess {
     const id = randomUUID();
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
     let late: NodeJS.Timeout | undefined;
-    // Other jobs may still send messages.
+    // Each job has its own stall timer, because other jobs in the process may still be sending messages.
     const stall = setTimeout(() => {
-      reject(new WardenError('job-stalled', `${nameOf(job)} gave no sign of progress for ${STALL_MS / 60_000} minutes and was ended`));
+      reject(new WardenError('job-stalled', `${nameOf(job)} reported no progress for ${STALL_MS / 60_000} minutes and was killed`));
       this.close();
     }, STALL_MS);
     const tellToStop = (): void => {

@@ -10,7 +10,7 @@ function slots(cron: string, timeZone = 'UTC'): Slots {
   return slotsOf({ cron, timeZone, jitterMs: 0 })!;
 }
 
-/** Plays a wall clock against the schedule: each step is what the clock shows next. */
+/** Simulates a wall clock against the schedule: each step is the next time that the clock shows. */
 function play(cron: Slots, steps: Iterable<number>, circumstances: Partial<Circumstances> = {}, memory: SlotMemory = EMPTY_MEMORY) {
   const started: number[] = [];
   const total = { missed: 0, skipped: 0, caughtUp: 0 };
@@ -103,7 +103,7 @@ describe('slots', () => {
     expect(times(started)).toEqual(['12:00', '00:00', '13:00']);
   });
 
-  test('count as missed while the machine is suspended, except the newest one', () => {
+  test('count as missed while the host is suspended, except the newest one', () => {
     const { started, missed, caughtUp } = play(slots('0 * * * *'), [
       ...every(20_000, NOON + 1000, NOON + MINUTE),
       ...every(20_000, NOON + 3 * HOUR + 5 * MINUTE, NOON + 4 * HOUR),

@@ -1,23 +1,22 @@
 /**
- * Decides which scheduled backup to take. A slot is a time that the cron expression names.
+ * Decides which scheduled backup to take. A slot is a time that matches the cron expression.
  *
- * Each slot must run at most once, even if the wall clock jumps. So the memory holds ranges of
- * handled slots, not only the last one. If a clock runs an hour ahead for a while, the daemon
- * neither repeats slots when the clock is set back, nor skips all slots until the wrong time has
- * passed.
+ * Each slot must run at most once, even if the wall clock jumps, so the state holds ranges of handled slots, not only
+ * the last one. If a clock runs an hour ahead for a while, the daemon neither repeats slots when the clock is set back,
+ * nor skips all slots until the wrong time has passed.
  */
 import { runsOf, type Runs } from '../config/cron.ts';
 import type { Schedule } from '../config/types.ts';
 import { LONGEST_SLEEP_MS } from './clock.ts';
 
-/** Both ends belong to the range. All times are ms since 1970. */
+/** Both ends are inclusive. All times are in Unix milliseconds. */
 export type Range = readonly [fromMs: number, toMs: number];
 
 export interface SlotMemory {
   readonly handled: readonly Range[];
-  /** The newest slot at the last decision. Slots between this one and the newest one now were missed. */
+  /** The newest slot at the last decision. Slots between it and the current newest slot were missed. */
   readonly lastDueMs: number | undefined;
-  /** This slot waits until its random delay is over. */
+  /** The slot that is waiting for its jitter to elapse. */
   readonly pending: { readonly slotMs: number; readonly startAtMs: number } | undefined;
 }
 
@@ -32,7 +31,7 @@ export function slotsOf({ cron, timeZone }: Schedule): Slots | undefined {
 
 export interface Circumstances {
   readonly nowMs: number;
-  /** A scheduled backup of this cluster still runs. */
+  /** A scheduled backup of this cluster is still running. */
   readonly running: boolean;
   /** Another daemon takes the backups. */
   readonly standby: boolean;
@@ -40,7 +39,7 @@ export interface Circumstances {
   readonly newestBackupMs: number | undefined;
   readonly catchUpMs: number;
   readonly jitterMs: number;
-  /** From 0 to 1. */
+  /** Returns a number from 0 to 1. */
   readonly random: () => number;
 }
 
@@ -48,7 +47,7 @@ export interface Decision {
   readonly memory: SlotMemory;
   /** The slot to run now. */
   readonly start: number | undefined;
-  /** The slot to run was missed at its time. */
+  /** The slot to run was missed at its scheduled time. */
   readonly caughtUp: boolean;
   readonly missed: number;
   readonly skipped: number;
@@ -57,9 +56,9 @@ export interface Decision {
   readonly wakeAtMs: number;
 }
 
-/** A busy machine may be this late. A longer delay means that the daemon did not run. */
+/** A busy host may be this late. A longer delay means that the daemon was not running. */
 const PROMPT_MS = 90_000;
-/** 1 January 2020. A clock before this was never set, and backups would get a wrong date. */
+/** January 1, 2020. A clock before this date was never set, and backups would get a wrong date. */
 const CLOCK_IS_SET_MS = 1_577_836_800_000;
 const MOST_RANGES = 32;
 const MOST_MISSED = 1_000;
@@ -68,7 +67,7 @@ export function clockIsSet(nowMs: number): boolean {
   return nowMs >= CLOCK_IS_SET_MS;
 }
 
-/** Pure. Pass the memory of the result to the next call. */
+/** A pure function. Pass the state from the result to the next call. */
 export function decide(slots: Slots, memory: SlotMemory, at: Circumstances): Decision {
   const nothing = { start: undefined, caughtUp: false, missed: 0, skipped: 0, leftToOther: 0 };
   if (!clockIsSet(at.nowMs)) return { ...nothing, memory, wakeAtMs: at.nowMs + LONGEST_SLEEP_MS };
@@ -91,7 +90,7 @@ export function decide(slots: Slots, memory: SlotMemory, at: Circumstances): Dec
   // Without any backup, no slot is too old to run. A pending slot is late on purpose.
   const isTooLate = isLate && lateMs > at.catchUpMs && at.newestBackupMs !== undefined && next.pending === undefined;
   if (isTooLate) {
-    // Without a memory the daemon is new here, so it has missed nothing.
+    // Without saved state, this is the daemon's first run, so it has missed nothing.
     const wasExpected = memory.lastDueMs === undefined ? 0 : 1;
     return { ...done, missed: missed + wasExpected, memory: markHandled(slots, next, due) };
   }
@@ -107,8 +106,7 @@ function markHandled(slots: Slots, memory: SlotMemory, slotMs: number): SlotMemo
   const found = memory.handled[index];
   const others = found === undefined ? memory.handled : memory.handled.toSpliced(index, 1);
   const range: Range = found === undefined ? [slotMs, slotMs] : [found[0], Math.max(found[1], slotMs)];
-  // Each jump of the clock adds at most one range. The newest one is last, so the oldest ones are
-  // dropped.
+  // Each clock jump adds at most one range. The newest range is last, so the oldest are dropped.
   return { ...memory, handled: [...others, range].slice(-MOST_RANGES), pending: undefined };
 }
 
@@ -120,7 +118,7 @@ function contains([from, to]: Range, slotMs: number): boolean {
   return slotMs >= from && slotMs <= to;
 }
 
-/** The memory as if this slot had not started yet. */
+/** Returns the state as if this slot had not started yet. */
 export function withoutSlot(memory: SlotMemory, slots: Slots, slotMs: number): SlotMemory {
   const before = slots.latest(slotMs - 1);
   const handled = memory.handled.flatMap(([from, to]): Range[] => {
@@ -130,7 +128,7 @@ export function withoutSlot(memory: SlotMemory, slots: Slots, slotMs: number): S
   return { ...memory, handled };
 }
 
-/** A backup with a date in the future comes from a wrong clock, so it serves no slot. */
+/** A backup dated in the future comes from a wrong clock, so it serves no slot. */
 function isServed(slotMs: number, { newestBackupMs, nowMs }: Circumstances): boolean {
   return newestBackupMs !== undefined && newestBackupMs >= slotMs && newestBackupMs <= nowMs;
 }

@@ -26,8 +26,8 @@ let folder = '';
 beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'state-'))));
 afterEach(() => rmSync(folder, { recursive: true }));
 
-describe('the memory of the schedule', () => {
-  test('is read back as it was written, from the only file in the folder', async () => {
+describe('the schedule state', () => {
+  test('is read back as it was written, from the only file in the directory', async () => {
     const file = slotMemoryFile(folder, 'prod');
     await file.write(MEMORY);
     await file.write(MEMORY);
@@ -35,7 +35,7 @@ describe('the memory of the schedule', () => {
     expect(readdirSync(join(folder, 'schedule'))).toEqual(['prod.json']);
   });
 
-  test('is empty without a file, and that is no problem', async () => {
+  test('is empty without a file, which is not a problem', async () => {
     expect(await slotMemoryFile(folder, 'prod').read()).toEqual({ memory: EMPTY_MEMORY, problem: undefined });
   });
 
@@ -44,11 +44,11 @@ describe('the memory of the schedule', () => {
     ['truncated', '{"schema":1,"cluster":"prod","hand'],
     ['random bytes', '\u0000\u0007\ufffd\u0012garbage'],
     ['valid JSON of the wrong shape', '[1,2,3]'],
-    ['a range that is none', '{"schema":1,"cluster":"prod","handled":[[5]],"lastDueMs":null}'],
+    ['an invalid range', '{"schema":1,"cluster":"prod","handled":[[5]],"lastDueMs":null}'],
     ['a range that runs backwards', '{"schema":1,"cluster":"prod","handled":[[5,4]],"lastDueMs":null}'],
     ['a time that no Date can hold', '{"schema":1,"cluster":"prod","handled":[],"lastDueMs":1e300}'],
     ['a newer schema', '{"schema":2,"cluster":"prod","handled":[],"lastDueMs":null}'],
-    ['another cluster', '{"schema":1,"cluster":"test","handled":[],"lastDueMs":null}'],
+    ['for a different cluster', '{"schema":1,"cluster":"test","handled":[],"lastDueMs":null}'],
     ['far too long', `{"schema":1,"cluster":"prod","handled":[],"lastDueMs":null}${' '.repeat(300_000)}`],
   ])('starts empty if the file is %s', async (_, text) => {
     const file = slotMemoryFile(folder, 'prod');
@@ -56,13 +56,13 @@ describe('the memory of the schedule', () => {
     writeFileSync(join(folder, 'schedule', 'prod.json'), text);
     const { memory, problem } = await file.read();
     expect(memory).toEqual(EMPTY_MEMORY);
-    expect(problem).toContain('prod.json is damaged or of another version');
+    expect(problem).toContain('prod.json is damaged or from a different version');
     await file.write(MEMORY);
     expect((await file.read()).memory).toEqual(MEMORY);
   });
 });
 
-describe('the memory of drills', () => {
+describe('the drill state', () => {
   test('is read back as it was written', async () => {
     const file = drillMemoryFile(folder, 'prod');
     expect(await file.read()).toEqual({ memory: new Map(), problem: undefined });
@@ -72,9 +72,9 @@ describe('the memory of drills', () => {
 
   test.each([
     ['truncated', (text: string) => text.slice(0, -9)],
-    ['of another cluster', (text: string) => text.replace('prod', 'test')],
-    ['of a newer version', (text: string) => text.replace('"schema":1', '"schema":2')],
-    ['no object', () => '7'],
+    ['for a different cluster', (text: string) => text.replace('prod', 'test')],
+    ['from a newer version', (text: string) => text.replace('"schema":1', '"schema":2')],
+    ['not an object', () => '7'],
     ['too long', () => ' '.repeat(300_000)],
   ])('starts empty if the file is %s', async (_, spoil) => {
     const path = join(folder, 'drills', 'prod.json');
@@ -82,7 +82,7 @@ describe('the memory of drills', () => {
     writeFileSync(path, spoil(readFileSync(path, 'utf8')));
     const { memory, problem } = await drillMemoryFile(folder, 'prod').read();
     expect(memory.size).toBe(0);
-    expect(problem).toContain('damaged or of another version');
+    expect(problem).toContain('damaged or from a different version');
   });
 
   test('starts empty if the file cannot be read', async () => {
@@ -93,7 +93,7 @@ describe('the memory of drills', () => {
   });
 });
 
-describe('the memory of leaders', () => {
+describe('the leader history', () => {
   const memory = {
     last: { clusterId: 'abc', leader: 'm2', term: '18446744073709551615', seenMs: 7 },
     changes: [{ atMs: 5, from: 'm1', to: 'm2', term: '18446744073709551615', planned: false }],
@@ -108,7 +108,7 @@ describe('the memory of leaders', () => {
   });
 
   test.each([
-    ['a term that is no number', { ...memory, last: { ...memory.last, term: '0x7' } }],
+    ['a term that is not a number', { ...memory, last: { ...memory.last, term: '0x7' } }],
     ['a change without a time', { ...memory, changes: [{ ...memory.changes[0], atMs: 'now' }] }],
     ['no list', { last: null }],
   ])('starts empty with %s', async (_, content) => {

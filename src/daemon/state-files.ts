@@ -1,7 +1,6 @@
 /**
- * The files in the state folder that hold what the daemon remembers of a cluster. They are caches:
- * if a file is missing, damaged or from another version, the daemon starts without it and learns
- * most of it from the stores.
+ * The files in the state directory that hold the daemon's state for each cluster. They are caches: if a file is
+ * missing, damaged or from a different version, the daemon starts without it and recovers most of it from the stores.
  */
 import { join } from 'node:path';
 import { asError } from '../errors.ts';
@@ -10,17 +9,17 @@ import type { DrillSurvey } from '../verify/drill-survey.ts';
 import { EMPTY_MEMORY, type Range, type SlotMemory } from './slots.ts';
 
 export interface StateFile<Memory> {
-  /** @returns an empty memory if the file cannot be used; `problem` says why */
+  /** @returns the empty state if the file cannot be used; `problem` gives the reason */
   read(): Promise<{ readonly memory: Memory; readonly problem: string | undefined }>;
-  /** @throws the error of the file system */
+  /** @throws the file system error */
   write(memory: Memory): Promise<void>;
 }
 
-/** By store. */
+/** Keyed by store. */
 export type DrillMemory = ReadonlyMap<string, DrillSurvey>;
 
 const SCHEMA = 1;
-/** A file has some hundred bytes for each store. */
+/** A file has a few hundred bytes per store. */
 const LONGEST_FILE = 256 * 1024;
 
 export function slotMemoryFile(stateDir: string, cluster: string): StateFile<SlotMemory> {
@@ -61,7 +60,7 @@ export function stateFile<Memory>(path: string, cluster: string, { empty, encode
       }
       const value = text.length > LONGEST_FILE ? undefined : parse(text);
       const memory = isRecord(value) && value['schema'] === SCHEMA && value['cluster'] === cluster ? decode(value) : undefined;
-      return { memory: memory ?? empty, problem: memory === undefined ? `${path} is damaged or of another version` : undefined };
+      return { memory: memory ?? empty, problem: memory === undefined ? `${path} is damaged or from a different version` : undefined };
     },
     write: (memory) => replaceSmallFile(path, `${JSON.stringify({ schema: SCHEMA, cluster, ...encode(memory) })}\n`, { synced: true }),
   };
@@ -94,7 +93,7 @@ function isRange(value: unknown): value is Range {
   return Array.isArray(value) && value.length === 2 && isTime(value[0]) && isTime(value[1]) && value[0] <= value[1];
 }
 
-/** Within the range of Date, because croner throws outside of it. */
+/** The value must be within the range of Date, because croner throws outside it. */
 export function isTime(value: unknown): value is number {
   return typeof value === 'number' && Number.isInteger(value) && Math.abs(value) <= 8.64e15;
 }

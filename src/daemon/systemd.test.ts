@@ -6,12 +6,12 @@ import { recordingLogger } from '../../test/support/daemon-fakes.ts';
 import { systemClock } from './clock.ts';
 import { reportStatus, statusLine, systemdNotifier } from './systemd.ts';
 
-describe('messages to systemd', () => {
+describe('systemd notifications', () => {
   let folder = '';
   beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'notify-'))));
   afterEach(() => rmSync(folder, { recursive: true }));
 
-  test('are arguments of systemd-notify, which gets no other environment than the socket', async () => {
+  test('are arguments of systemd-notify, which gets only the socket in its environment', async () => {
     const command = join(folder, 'systemd-notify');
     writeFileSync(command, `#!/bin/sh\nprintf '%s\\n' "$@" "socket $NOTIFY_SOCKET" "secret $SECRET" > ${folder}/said\n`);
     chmodSync(command, 0o755);
@@ -57,7 +57,7 @@ describe('messages to systemd', () => {
   });
 });
 
-test('each report says again that the daemon is ready, because systemd may have lost the first one', async () => {
+test('each report repeats that the daemon is ready, because systemd may have lost the first one', async () => {
   const stop = new AbortController();
   const said: string[][] = [];
   const notifier = { active: true, watchdogMs: 90_000, send: async (...words: readonly string[]) => void said.push([...words]) };

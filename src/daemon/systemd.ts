@@ -1,7 +1,6 @@
 /**
- * Reports to systemd through the command `systemd-notify`, because Node cannot send to datagram
- * sockets. The message then comes from a child process, so the unit needs NotifyAccess=all (see
- * sd_notify(3)).
+ * Reports to systemd through the `systemd-notify` command, because Node cannot send to datagram sockets. The message
+ * then comes from a child process, so the unit needs NotifyAccess=all (see sd_notify(3)).
  */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
@@ -31,14 +30,14 @@ export function systemdNotifier(environment: NodeJS.ProcessEnv, logger: Logger, 
       try {
         await promisify(execFile)(command, [...assignments], { timeout: TIMEOUT_MS, env: { PATH, NOTIFY_SOCKET: socket } });
       } catch (error) {
-        if (!hasFailed) logger.warn({ error: asError(error) }, 'systemd cannot be notified; check that systemd-notify is installed');
+        if (!hasFailed) logger.warn({ error: asError(error) }, 'cannot notify systemd; check that systemd-notify is installed');
         hasFailed = true;
       }
     },
   };
 }
 
-/** systemd wants the time at which the reload began. */
+/** systemd requires the time at which the reload started. */
 export function reloadingNow(): readonly string[] {
   return ['RELOADING=1', `MONOTONIC_USEC=${process.hrtime.bigint() / 1000n}`];
 }
@@ -51,14 +50,14 @@ export function statusLine(text: string): string {
 export interface SystemdStatus {
   readonly works: boolean;
   readonly text: string;
-  /** It will change soon, as after a start. */
+  /** Whether the status will change soon, as during startup. */
   readonly passing: boolean;
 }
 
-/** A passing status is looked at again so soon. */
+/** How soon a transient status is checked again. */
 const PASSING_MS = 1_000;
 
-/** Reports each new status, and feeds the watchdog while the daemon works. */
+/** Reports each new status, and notifies the watchdog while the daemon is healthy. */
 export async function reportStatus(notifier: Notifier, clock: Clock, status: () => SystemdStatus, signal: AbortSignal): Promise<void> {
   if (!notifier.active) return;
   const intervalMs = Math.min((notifier.watchdogMs ?? Infinity) / 3, LONGEST_SLEEP_MS);
@@ -66,12 +65,13 @@ export async function reportStatus(notifier: Notifier, clock: Clock, status: () 
   let fedMs = -Infinity;
   while (!signal.aborted) {
     const { works, text, passing } = status();
-    // Each notification is a process of its own.
+    // Each notification spawns a process.
     const feeds = works && notifier.watchdogMs !== undefined && clock.monotonicMs() - fedMs >= intervalMs / 2;
     if (feeds) fedMs = clock.monotonicMs();
     const assignments = [...(feeds ? ['WATCHDOG=1'] : []), ...(text === reported ? [] : [statusLine(text)])];
     reported = text;
-    // Before release 246, systemd may lose a message whose sender has ended already. A lost READY=1 would end the daemon.
+    // Before version 246, systemd may lose a message whose sender has already exited. If READY=1 were lost, systemd
+    // would kill the daemon.
     if (assignments.length > 0) await notifier.send('READY=1', ...assignments);
     await clock.sleep(passing ? Math.min(PASSING_MS, intervalMs) : intervalMs, signal);
   }

@@ -31,7 +31,7 @@ const answer = (id: string, store: string, part: object = {}): object[] => [
 ];
 
 describe('verification', () => {
-  test('reads one copy after the other, and then surveys the stores', async () => {
+  test('reads one copy at a time, and then takes an inventory of the stores', async () => {
     const { it, jobs, asked, changes, metrics } = verification();
     expect(it.tick(SLOT, survey())).toBe(SLOT + 24 * HOUR);
     await settle();
@@ -45,7 +45,7 @@ describe('verification', () => {
     expect(changes()).toBe(1);
     const text = await metrics.text();
     expect(text).toContain('etcd_warden_verifications_total{cluster="prod",store="local",level="proved",outcome="ok"} 1');
-    // Never counted as deeper than it was.
+    // The metric records the level that was reached, not the configured level.
     expect(text).toContain('etcd_warden_verifications_total{cluster="prod",store="s3",level="stored",outcome="ok"} 1');
     it.tick(SLOT + HOUR, survey());
     await settle();
@@ -54,8 +54,8 @@ describe('verification', () => {
 
   test.each<[string, Parameters<Verification['tick']>]>([
     ['before the stores were listed', [SLOT, undefined]],
-    ['when all were looked at since the slot', [SLOT + HOUR, survey({ lastMs: SLOT + 1 })]],
-    ['when nothing is there to be read', [SLOT, survey({ due: [] })]],
+    ['when all copies have been verified since the slot', [SLOT + HOUR, survey({ lastMs: SLOT + 1 })]],
+    ['when there is nothing to read', [SLOT, survey({ due: [] })]],
     ['while the clock is not set', [HOUR * 10, survey()]],
   ])('does not start %s', async (_when, call) => {
     const { it, asked } = verification();
@@ -64,7 +64,7 @@ describe('verification', () => {
     expect(asked()).toEqual([]);
   });
 
-  test('does not start while another daemon works', async () => {
+  test('does not start while another daemon is active', async () => {
     const { it, asked, lead } = verification();
     lead({ role: 'standby', leader: 'x' });
     it.tick(SLOT, survey());
@@ -79,7 +79,7 @@ describe('verification', () => {
     expect(it.tick(SLOT - HOUR, undefined)).toBe(SLOT);
   });
 
-  test('catches up a missed slot once, and ignores checks with a date in the future', async () => {
+  test('catches up a missed slot once, and ignores verifications dated in the future', async () => {
     const { it, asked } = verification();
     it.tick(SLOT + 10 * HOUR, survey({ lastMs: SLOT - 20 * HOUR }));
     await settle();
@@ -113,7 +113,7 @@ describe('verification', () => {
     expect(asked()).toHaveLength(2);
   });
 
-  test('ends when the daemon stops', async () => {
+  test('stops when the daemon stops', async () => {
     const { it, jobs, asked, stop } = verification();
     it.tick(SLOT, survey());
     await settle();

@@ -1,4 +1,4 @@
-/** Verifies stored backups on a schedule, with a job for each copy so that other clusters get a turn. */
+/** Verifies stored backups on a schedule, with one job per copy so that other clusters get a turn. */
 import type { SurveyResult } from '../backup/survey.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
@@ -31,7 +31,7 @@ export class Verification {
     return this.#work.tick(nowMs, (slotMs) => {
       if (survey === undefined || !worksHere(this.#context.leadership())) return undefined;
       const times = [this.#startedMs, survey.verification.lastMs ?? -Infinity];
-      // A check with a date in the future comes from a wrong clock, so it does not count.
+      // A verification dated in the future comes from a wrong clock, so it does not count.
       const isDone = slotMs === undefined || times.some((atMs) => atMs >= slotMs && atMs <= nowMs);
       if (isDone || survey.verification.due.length === 0) return undefined;
       this.#startedMs = nowMs;
@@ -54,7 +54,7 @@ export class Verification {
       if (lines instanceof WardenError) {
         if (lines.code === 'interrupted') return;
         metrics.add('etcd_warden_verifications_total', { cluster, store, level: verify.level, outcome: 'inconclusive' });
-        logger.warn({ id, store, error: lines }, 'a backup could not be verified; the next run repeats this');
+        logger.warn({ id, store, error: lines }, 'a backup could not be verified; the next run will retry it');
         continue;
       }
       // Empty if the backup was removed in the meantime.
@@ -63,10 +63,10 @@ export class Verification {
         const fields = { id, store, depth: level, code, reason, ...(outcome === 'ok' ? {} : { error: { code, message: reason } }) };
         if (outcome === 'failed') logger.error(fields, 'verification failed: do not restore from this copy of the backup');
         else if (isByDesign({ code }))
-          logger.info(fields, 'the backup cannot be verified by design: the data of this store must be thawed first');
+          logger.info(fields, 'verification skipped by design: the data in this store must first be restored from the archive tier');
         else if (outcome === 'inconclusive') logger.warn(fields, 'a backup could not be verified');
-        else if (reason !== undefined) logger.warn(fields, 'the backup is sound, but the verification was less thorough than configured');
-        else logger.info(fields, 'the backup is sound');
+        else if (reason !== undefined) logger.warn(fields, 'the backup is intact, but the verification was less thorough than configured');
+        else logger.info(fields, 'the backup is intact');
       }
     }
   }

@@ -63,7 +63,7 @@ describe('the status of a cluster in the API', () => {
     expect(shown(clusterStatus(undefined))['drills']).toMatchObject({ running: null, next: null });
   });
 
-  test('has the current and the last round of maintenance', () => {
+  test('has the current and the last maintenance round', () => {
     const maintenance: ClusterStatus['maintenance'] = {
       enabled: true,
       signals: undefined,
@@ -100,7 +100,7 @@ describe('the status of a cluster in the API', () => {
     });
   });
 
-  test('does not deny a quorum if only learners answer', () => {
+  test('does not report a lost quorum if only learners respond', () => {
     const learner = seen(4n, { learner: true });
     const view = sightOf([learner], { quorum: false, listed: undefined });
     const members = [{ status: learner.status!, quota: { bytes: undefined, source: 'default' } as const }];
@@ -140,7 +140,7 @@ describe('the status of a cluster in the API', () => {
         { type: 'NOSPACE', memberId: 'f00d' },
         { type: 'CORRUPT', memberId: '0' },
       ],
-      crossings: [{ what: 'no-space', member: undefined, message: 'NOSPACE is armed' }],
+      crossings: [{ what: 'no-space', member: undefined, message: 'the NOSPACE alarm is active' }],
     };
     const forecast = { member: 'f00d', bytesPerDay: 100, reachedMs: NOW + 7 * 86_400_000 };
     expect(shown(clusterStatus(undefined, { observation, forecast }))['etcd']).toEqual({
@@ -150,7 +150,7 @@ describe('the status of a cluster in the API', () => {
         { type: 'NOSPACE', id: 'f00d', name: 'm1' },
         { type: 'CORRUPT', id: '0', name: null },
       ],
-      crossed: [{ what: 'no-space', member: null, message: 'NOSPACE is armed' }],
+      crossed: [{ what: 'no-space', member: null, message: 'the NOSPACE alarm is active' }],
       forecast: { id: 'f00d', name: 'm1', bytesPerDay: 100, quotaReached: '2026-11-29T12:00:00.000Z' },
       members: [
         {
@@ -171,7 +171,7 @@ describe('the status of a cluster in the API', () => {
     });
   });
 
-  test('has the findings of the last examination, and the changes of the leader', () => {
+  test('has the findings of the last doctor run, and the leader changes', () => {
     const findings = [{ code: 'certificate-expired', measured: 'of m1' }] as const;
     const checks = [{ check: 'certificates', verdict: 'bad', measured: 'read 3', findings, gaps: ['m2 is down'] }] as const;
     const examination = { cluster: 'prod', atMs: NOW, checks, memory: { learned: {} } };

@@ -1,4 +1,4 @@
-/** The JSON of the API (docs/api.md). Times are RFC 3339, and unknown values are `null`. */
+/** Builds the JSON responses of the API (docs/api.md). Times are RFC 3339, and unknown values are `null`. */
 import { findingJson } from '../doctor/json.ts';
 import { worst } from '../doctor/report.ts';
 import type { Examination } from '../doctor/types.ts';
@@ -200,7 +200,7 @@ function etcdJson({ view, members, alarms, crossings }: Observation, forecast: Q
   });
 }
 
-/** JSON would omit undefined values. */
+/** Replaces undefined values with null, because JSON would omit them. */
 function nulls(fields: Readonly<Record<string, unknown>>): Record<string, unknown> {
   return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, value ?? null]));
 }

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 
-/** Imports the module in a process of its own. @returns the packages that were loaded for it */
+/** Imports the module in a separate process. @returns the packages that were loaded for it */
 function packagesOf(module: string): string[] {
   const script = `
     const { registerHooks } = await import('node:module');
@@ -19,7 +19,7 @@ function packagesOf(module: string): string[] {
 }
 
 describe('the memory of an idle daemon', () => {
-  test('holds no client of etcd or S3', () => {
+  test('holds no etcd or S3 client', () => {
     const packages = packagesOf('./run.ts');
     expect(packages).toContain('croner');
     expect(
@@ -27,7 +27,7 @@ describe('the memory of an idle daemon', () => {
     ).toEqual([]);
   });
 
-  test('a job loads packages only when it knows its verb', () => {
+  test('a job loads packages only once it knows its kind', () => {
     expect(packagesOf('./serve-job.ts')).toEqual([]);
   });
 });

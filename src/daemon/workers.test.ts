@@ -6,7 +6,7 @@ import { Workers } from './workers.ts';
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-test('a small job takes over the process of an earlier one, unless a disk hangs or the process has waited for long', async () => {
+test('a small job reuses the process of an earlier job, unless a disk hangs or the process has been idle for too long', async () => {
   const processes: { jobs: number; open: boolean; answer: () => void }[] = [];
   const workers = new Workers(({ guests, signal }) => {
     const process = { jobs: 0, open: true, answer: (): void => undefined };

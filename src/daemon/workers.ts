@@ -1,12 +1,12 @@
-/** Small jobs take over the process of an earlier one, because a new process needs more time and memory for its start than for their work. */
+/** Small jobs reuse the process of an earlier job, because starting a process costs more time and memory than their work. */
 import { readFileSync } from 'node:fs';
 import { type GuestOptions, type OpenProcess, SharedProcess } from './shared-process.ts';
 
 /** The jobs of one cluster follow each other within seconds. */
 const LINGER_MS = 10_000;
-/** Then a new process takes its place, so that nothing that a library leaves behind piles up. */
+/** After this many jobs, the process is replaced, so that leaks in libraries do not accumulate. */
 const MOST_JOBS = 100;
-/** A process does not give back what a large database has taken. */
+/** A process does not release the memory that a large database needed. */
 const MOST_MEMORY = 64 * 2 ** 20;
 
 interface Worker {
@@ -16,7 +16,7 @@ interface Worker {
 
 export class Workers {
   readonly #open: OpenProcess;
-  /** Without a job. */
+  /** The workers that have no job. */
   readonly #idle: Worker[] = [];
   #common: Worker | undefined;
 
@@ -24,7 +24,10 @@ export class Workers {
     this.#open = open;
   }
 
-  /** @param mayStay whether the process may take another job afterwards. @throws WardenError the error of the job, or of its process */
+  /**
+   * @param mayStay whether the process may be reused afterwards
+   * @throws WardenError the error of the job, or of its process
+   */
   async run(guest: GuestOptions, mayStay: () => boolean): Promise<unknown> {
     const worker = this.#take() ?? { process: new SharedProcess(this.#open, guest, { lingerMs: LINGER_MS }), jobs: 0 };
     worker.jobs += 1;
@@ -36,7 +39,7 @@ export class Workers {
     }
   }
 
-  /** As `run`, beside others of these jobs in one process, because they mostly wait. */
+  /** Like `run`, but concurrently with other such jobs in one process, because they mostly wait. */
   runTogether(guest: GuestOptions): Promise<unknown> {
     let worker = this.#common;
     if (worker === undefined || !worker.process.isOpen || worker.jobs >= MOST_JOBS) {
@@ -47,14 +50,14 @@ export class Workers {
     return worker.process.run(guest);
   }
 
-  /** The one that was used last: the others can end. */
+  /** Takes the most recently used worker, so that the other workers can exit. */
   #take(): Worker | undefined {
     for (let last = this.#idle.pop(); last !== undefined; last = this.#idle.pop()) if (last.process.isOpen) return last;
     return undefined;
   }
 }
 
-/** Without the pages of the program. 0 if the system does not tell. */
+/** Returns the anonymous RSS, which excludes the pages of the binary, or 0 if the system does not report it. */
 function memoryOf(pid: number | undefined): number {
   try {
     const kib = /^RssAnon:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))?.[1];
