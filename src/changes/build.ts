@@ -1,7 +1,7 @@
 /**
- * Builds the database as it was at another revision than that of a backup: the records of the backup,
- * then the recorded ones. etcd rebuilds its whole index from this bucket when it starts, so the
- * result is the same as if the changes had been made there.
+ * Builds the database as it was at a revision other than that of a backup: first the records of the backup, then those
+ * of the change log. etcd rebuilds its whole index from this bucket on startup, so the result is the same as if the
+ * changes had been applied there.
  */
 import type { Bolt } from '../boltdb/bolt.ts';
 import { WardenError } from '../errors.ts';
@@ -17,28 +17,28 @@ export interface BuildOptions {
   readonly base: Bolt;
   /** The newest revision of the base. */
   readonly from: bigint;
-  /** Can be an older revision, which the base has in its history. */
+  /** The target revision. It may be an older revision that is still in the history of the base. */
   readonly to: bigint;
-  /** Whole entries of the segments that cover `from` + 1 to `to`, in order. They may overlap. */
+  /** Complete entries of the segments that cover `from` + 1 to `to`, in order. They may overlap. */
   readonly blocks: AsyncIterable<Buffer>;
   readonly sink: PageSink;
   readonly signal: AbortSignal;
   readonly onRecords?: (count: number) => void;
-  /** Gets each answer of a member to HashKV, up to revision `to`. */
+  /** Called for each recorded HashKV response up to revision `to`. */
   readonly onHash?: (hash: HashEntry) => void;
-  /** Gets each revision that is complete. */
+  /** Called for each complete revision. */
   readonly onComplete?: (revision: bigint) => void;
-  /** The changes are damaged, but only behind the wanted revision. */
+  /** Called if the change log is damaged, but only after the target revision. */
   readonly onDamageBehind?: (error: Error) => void;
-  /** Called at the beginning of each segment. */
+  /** Called at the start of each segment. */
   readonly onSegment?: (header: SegmentHeader) => void;
-  /** Gets fingerprints of earlier records that the changes continue. */
+  /** Called with the fingerprints of the earlier records that the change log continues. */
   readonly onEarlier?: (records: readonly string[]) => void;
-  /** Gets the first record of each of the last revisions that the base and the changes both have. They are views. */
+  /** Called with the first record of each of the last revisions that are in both the base and the change log. The buffers are views. */
   readonly onCommon?: (record: { readonly key: Buffer; readonly value: Buffer }) => void;
 }
 
-/** Revisions of the base to compare with the changes. */
+/** Number of revisions of the base to compare with the change log. */
 const COMMON = 8;
 
 export type HashEntry = Extract<SegmentEntry, { readonly kind: 'hash' }>;
@@ -61,12 +61,12 @@ export async function buildAt(options: BuildOptions): Promise<number> {
 }
 
 /**
- * Seconds for a lease that had ended before its TTL was known. Its keys were deleted soon afterwards.
- * Without any lease they would stay forever.
+ * TTL in seconds for a lease that expired before its TTL was known. Its keys were deleted soon afterwards. Without a
+ * lease, they would never expire.
  */
 const ENDED_TTL = 60n;
 
-/** @returns the granted TTL of each lease that the changes name; 0n: it had ended */
+/** @returns the granted TTL of each lease that the changes refer to; 0n if the lease had expired */
 async function writeRecords(
   writer: BoltWriter,
   { base, from, to, blocks, signal, onRecords, onHash, onComplete, onDamageBehind, onSegment, onEarlier, onCommon }: BuildOptions,
@@ -95,7 +95,7 @@ async function writeRecords(
       const keyLength = revisionLengthAt(bytes, at);
       if (keyLength === 0) {
         const entry = entryAt(bytes, at, 'the store');
-        // The TTL of a lease is known only some time after the record that names it, perhaps behind `to`.
+        // The TTL of a lease is recorded some time after the record that refers to it, possibly after `to`.
         if (entry?.kind === 'lease' && (entry.ttl > 0n || !leases.has(entry.id))) leases.set(entry.id, entry.ttl);
         if (entry?.kind === 'hash' && entry.revision <= to) onHash?.(entry);
         if (entry?.kind === 'time') {
@@ -130,7 +130,7 @@ async function writeRecords(
   return leases;
 }
 
-/** What follows the wanted revision only tells the TTL of some leases. */
+/** Tolerates damage after the target revision, because that part only provides the TTL of some leases. */
 async function* untilDamage(
   blocks: AsyncIterable<Buffer>,
   hasAll: () => boolean,
@@ -144,7 +144,7 @@ async function* untilDamage(
   }
 }
 
-/** leasepb.Lease { 1 ID, 2 TTL }, with the id as key (mvcc/leases.ts). */
+/** Writes leasepb.Lease { 1 ID, 2 TTL }, keyed by lease ID (mvcc/leases.ts). */
 async function writeLeases(writer: BoltWriter, base: Bolt, granted: ReadonlyMap<bigint, bigint>, signal: AbortSignal): Promise<void> {
   const leases = new Map<string, readonly [key: Buffer, value: Buffer]>();
   const add = (key: Buffer, value: Buffer): void => void leases.set(key.toString('latin1'), [key, value]);

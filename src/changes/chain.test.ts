@@ -35,7 +35,7 @@ function answer(revisions: readonly number[], value: string, part: Partial<Watch
   } as WatchAnswer;
 }
 
-/** A recording up to revision 20, continued by another process. */
+/** Returns a change log up to revision 20 that another process resumes. */
 function continued(): { readonly chain: Chain; readonly tail: Tail } {
   const before = new Tail(salt);
   const recorded = new Chain(1n, 10n, before);
@@ -51,12 +51,12 @@ async function entriesOf({ entries }: Taken): Promise<SegmentEntry[]> {
   const found: SegmentEntry[] = [];
   await (async () => {
     for await (const entry of readEntries(blocks(), 'test')) found.push(entry);
-  })().catch(() => undefined); // there is no last entry
+  })().catch(() => undefined); // The end entry is missing.
   return found;
 }
 
-describe('a recording that goes on', () => {
-  test('asks again for the last recorded changes, and records only the new ones', async () => {
+describe('a resumed recording', () => {
+  test('requests the last recorded changes again, and records only the new ones', async () => {
     const { chain } = continued();
     expect(chain.from).toBe(13n);
     const taken = chain.take(answer([13, 14, 15, 16, 17, 18, 19, 20, 21], 'first'));
@@ -65,20 +65,20 @@ describe('a recording that goes on', () => {
     expect(earlier).toMatchObject({ kind: 'earlier', records: { length: 8 } });
   });
 
-  test('ends if the cluster has other changes at the same revisions', () => {
+  test('stops if the cluster has different changes at the same revisions', () => {
     const { chain } = continued();
     const { broken, records } = chain.take(answer([13, 14, 15, 16, 17, 18, 19, 20, 21], 'second'));
     expect(broken).toEqual({ reason: 'other-history', last: 20n, next: 13n, differs: true });
     expect(records).toBe(0);
   });
 
-  test('ends if only the last one differs', () => {
+  test('stops if only the last revision differs', () => {
     const { chain } = continued();
     chain.take(answer([13, 14, 15, 16, 17, 18, 19], 'first', { revision: 30n }));
     expect(chain.take(answer([20, 21], 'second')).broken).toMatchObject({ next: 20n, differs: true });
   });
 
-  test('begins later if etcd has compacted some of them', () => {
+  test('starts later if etcd has compacted some of the recorded revisions', () => {
     const { chain } = continued();
     const compacted = answer([], '', { canceled: true, compactRevision: 17n, revision: 25n });
     expect(chain.take(compacted)).toMatchObject({ again: true, broken: undefined });
@@ -91,14 +91,14 @@ describe('a recording that goes on', () => {
     });
   });
 
-  test('begins at the last one if all before it are compacted, and does not compare it: etcd may have only a part', () => {
+  test('starts at the last revision if all earlier ones are compacted, and does not compare it because etcd may have only part of it', () => {
     const { chain } = continued();
     chain.take(answer([], '', { canceled: true, compactRevision: 20n, revision: 20n }));
     expect(chain.from).toBe(20n);
     expect(chain.take(answer([20, 21], 'second'))).toMatchObject({ broken: undefined, last: 21n, records: 1 });
   });
 
-  test('without knowledge of them, notes what the cluster has, so that readers can compare', async () => {
+  test('without fingerprints, records those of the cluster so that readers can compare', async () => {
     const chain = new Chain(1n, 20n, new Tail(salt));
     expect(chain.from).toBe(13n);
     const taken = chain.take(answer([13, 14, 15, 16, 17, 18, 19, 20, 21], 'any'));

@@ -1,6 +1,6 @@
 /**
- * Turns the answers of a watch into records, and proves that none is missing. Every revision of etcd
- * has at least one event, so the revisions must be an unbroken row.
+ * Turns watch responses into records, and proves that none is missing. Every etcd revision has at least one event, so
+ * the revisions must be contiguous.
  */
 import type { WatchAnswer, WatchEvent } from '../etcd/watch-parser.ts';
 import { encodeKeyValue, parseKeyValue } from '../mvcc/key-value.ts';
@@ -8,55 +8,55 @@ import { encodeRevision } from '../mvcc/revision.ts';
 import { encodeEarlier, encodeRecord, PREFIX } from './frames.ts';
 import { type FirstRecord, REACH, Tail, TAIL } from './tail.ts';
 
-/** Why the row of revisions has ended after `last`. */
+/** Why the contiguous range of revisions ended after `last`. */
 export interface Break {
   readonly reason:
-    /** Events were lost: `next` came in place of the one after `last`. */
+    /** Events were lost: `next` arrived instead of the revision after `last`. */
     | 'jump'
-    /** etcd has compacted the revisions after `last`. The watch can begin again at `next`. */
+    /** etcd has compacted the revisions after `last`. The watch can restart at `next`. */
     | 'compacted'
-    /** The cluster is another one, or went back to an earlier state. */
+    /** This is a different cluster, or the cluster was rolled back to an earlier state. */
     | 'other-history'
-    /** The local folder has reached its limit. */
+    /** The local directory has reached its size limit. */
     | 'folder-full';
   readonly last: bigint;
   readonly next: bigint;
-  /** The member has another change than the recorded one at the revision `next`. */
+  /** At revision `next`, the member has a different change than the change log. */
   readonly differs?: boolean;
 }
 
 export interface Taken {
-  /** Entries of a segment, up to a complete revision. Empty if there is none yet. */
+  /** Segment entries up to a complete revision. Empty if no revision is complete yet. */
   readonly entries: readonly Buffer[];
   readonly records: number;
   /** The last complete revision. */
   readonly last: bigint;
   readonly leases: readonly bigint[];
   readonly broken: Break | undefined;
-  /** The watch asked for too old changes: begin another one. */
+  /** The watch requested compacted revisions. The caller must start a new watch. */
   readonly again?: boolean;
 }
 
 export class Chain {
   readonly #clusterId: bigint;
   #last: bigint;
-  /** Of the current revision and the answer that is not complete. */
+  /** The revision being received. This and the following fields track the response that is still incomplete. */
   #revision: bigint;
   #sub = 0n;
   #entries: Buffer[] = [];
   #records = 0;
   readonly #leases = new Set<bigint>();
   readonly #tail: Tail;
-  /** Of the complete revisions to come. */
+  /** The first record of each revision that is not committed to the tail yet. */
   #firsts: FirstRecord[] = [];
-  /** The last of the old revisions that a new watch has shown again. Undefined when new ones have come. */
+  /** The last already recorded revision that a new watch has replayed. Undefined once new revisions have arrived. */
   #compared: bigint | undefined = 0n;
-  /** Older ones are compacted. */
+  /** Revisions before this one are compacted. */
   #oldest = 1n;
 
   /**
-   * @param last the newest revision that is recorded already
-   * @param tail the last changes of the recording
+   * @param last the newest revision that is already recorded
+   * @param tail the last changes in the change log
    */
   constructor(clusterId: bigint, last: bigint, tail = new Tail('')) {
     this.#clusterId = clusterId;
@@ -65,12 +65,12 @@ export class Chain {
     this.#tail = tail;
   }
 
-  /** Where a watch must begin, to show that the cluster still has the recorded changes. */
+  /** The revision at which a watch must start to show that the cluster still has the recorded changes. */
   get from(): bigint {
     const wanted = this.#tail.firstAfter(this.#last - REACH) ?? this.#last - BigInt(TAIL) + 1n;
     const from = wanted > this.#oldest ? wanted : this.#oldest;
     if (from <= this.#last) return from;
-    // A watch that begins after the newest revision gets no sign of life from etcd until the next change.
+    // A watch that starts after the newest revision gets no progress notification from etcd until the next change.
     return this.#oldest <= this.#last + 1n ? this.#last : this.#last + 1n;
   }
 
@@ -78,13 +78,13 @@ export class Chain {
     return this.#last;
   }
 
-  /** Call this before a new watch. The old one may have ended inside a revision. */
+  /** Call this before starting a new watch. The previous watch may have stopped in the middle of a revision. */
   restart(): void {
     this.#clear();
     this.#compared = 0n;
   }
 
-  /** Copies what it keeps of the answer. */
+  /** Consumes a watch response. Any data that is kept is copied. */
   take(answer: WatchAnswer): Taken {
     const { clusterId, revision, canceled, compactRevision, created, events, fragment } = answer;
     if (clusterId !== this.#clusterId || (revision < this.#last && !canceled && !created))
@@ -107,7 +107,7 @@ export class Chain {
     const { key, modRevision, lease } = parseKeyValue(record);
     if (modRevision <= this.#last) return this.#compare(modRevision, deleted, key, record);
     if (this.#compared !== undefined) {
-      // Readers of the changes compare these with what they have up to here.
+      // Readers of the change log compare these fingerprints with what they have read so far.
       const earlier = this.#tail.records;
       if (earlier.length > 0) this.#entries.push(encodeEarlier(earlier));
       this.#compared = undefined;
@@ -127,9 +127,9 @@ export class Chain {
     return undefined;
   }
 
-  /** Old releases can also send events twice, so each revision counts once. */
+  /** Old etcd releases can send events twice, so each revision is compared only once. */
   #compare(main: bigint, deleted: boolean, key: Buffer, record: Buffer): Break | undefined {
-    // Of the revision of a compaction, etcd may have only a part.
+    // etcd may have only part of the revision at which it compacted.
     if (this.#compared === undefined || main <= this.#compared || main < this.#oldest) return undefined;
     this.#compared = main;
     const value = deleted ? encodeKeyValue({ ...EMPTY, key }) : Buffer.from(record);

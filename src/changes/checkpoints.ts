@@ -1,7 +1,7 @@
 /**
- * Asks a member now and then for the hash of its data (HashKV), and records the answer. A restore to a
- * later moment then proves that it built the same data. The member applies no writes meanwhile, so the
- * limits of `proof` hold, and the lock of the cluster keeps other work away.
+ * Periodically requests the hash of a member's data (HashKV) and records the response. A point-in-time restore can then
+ * prove that it built the same data. HashKV blocks writes on the member, so the `proof` limits apply, and the cluster
+ * lock keeps other work out.
  */
 import type { ClusterConfig } from '../config/types.ts';
 import { windowAt } from '../config/window.ts';
@@ -13,17 +13,17 @@ import { openCoordination } from '../etcd/coordination.ts';
 import { seeCluster } from './see.ts';
 import { encodeHash } from './frames.ts';
 
-/** How long a member needs for its hash, ms. */
+/** Predicts how long HashKV takes on a member, in milliseconds. */
 export type PredictStall = (bytes: number, keyCount: number) => number;
 
-/** Without a count of the keys. Objects of Kubernetes are larger, so this guess is on the safe side. */
+/** Estimates the key count from the database size. Kubernetes objects are larger, so the estimate is conservative. */
 const BYTES_OF_A_KEY = 400;
 
 export class Checkpoints {
   readonly #cluster: ClusterConfig;
   readonly #predict: PredictStall;
   readonly #context: Pick<JobContext, 'logger' | 'now'>;
-  /** How many times slower than predicted the members were last time. */
+  /** The factor by which the last HashKV was slower than predicted. */
   #pace = 1;
 
   constructor(cluster: ClusterConfig, predict: PredictStall, context: Pick<JobContext, 'logger' | 'now'>) {
@@ -34,8 +34,8 @@ export class Checkpoints {
 
   /**
    * Never rejects.
-   * @param revision a recorded one that etcd still has
-   * @returns an entry for the segment; undefined if no member may be asked now
+   * @param revision a recorded revision that etcd still has
+   * @returns a segment entry; undefined if no member may be queried now
    */
   async ask(revision: bigint, signal: AbortSignal): Promise<Buffer | undefined> {
     const { name, coordinate, keyPrefix, proof } = this.#cluster;
@@ -44,11 +44,11 @@ export class Checkpoints {
     const access = accessOf(this.#cluster);
     const coordination = coordinate ? openCoordination(access, { keyPrefix, logger }) : undefined;
     try {
-      // Like maintenance, it can wait: a busy lock or a missing quorum ends it.
-      const options = { work: 'maintenance', purpose: `hash of the recorded changes of ${name}`, keyPrefix, logger } as const;
+      // Like maintenance, this can wait: it is skipped if the lock is busy or there is no quorum.
+      const options = { work: 'maintenance', purpose: `change log hash of ${name}`, keyPrefix, logger } as const;
       return await withClusterLock(coordination, options, signal, () => this.#hash(revision, signal));
     } catch (error) {
-      logger.debug({ error: asError(error) }, 'no member was asked for the hash of the recorded changes');
+      logger.debug({ error: asError(error) }, 'skipped the hash checkpoint for the change log');
       return undefined;
     } finally {
       await coordination?.close();
@@ -66,7 +66,7 @@ export class Checkpoints {
       if (!inWindow && expectedMs * this.#pace > proof.maxStallMs) return undefined;
       const { hash, compactRevision, hashRevision, tookMs } = await client.hashKv(revision, { timeoutMs: proof.timeoutMs, signal });
       this.#pace = Math.max(1, tookMs / Math.max(1, expectedMs));
-      // Since 3.6 a member can answer with a remembered hash of another revision.
+      // Since etcd 3.6, a member can respond with a cached hash of a different revision.
       return hashRevision === undefined || hashRevision === revision ? encodeHash(revision, compactRevision, hash) : undefined;
     } finally {
       client.close();

@@ -6,8 +6,8 @@ import type { RevisionRange } from './segments.ts';
 type RecordEntry = Extract<SegmentEntry, { readonly kind: 'record' }>;
 
 /**
- * @param common revisions that both should hold
- * @returns the first revision whose changes are not the same
+ * @param common the revisions that both sides should contain
+ * @returns the first revision whose changes differ
  */
 export async function firstDifference(
   some: AsyncIterable<SegmentEntry>,
@@ -30,7 +30,7 @@ export async function firstDifference(
   }
 }
 
-/** Each record once: segments can overlap, and a second copy begins anew. */
+/** Yields each record once: segments can overlap, and a fallback copy is read from its start. */
 async function* recordsIn(entries: AsyncIterable<SegmentEntry>, { first, last }: RevisionRange): AsyncGenerator<RecordEntry, void, void> {
   let before: Buffer = Buffer.alloc(0);
   for await (const entry of entries) {

@@ -12,7 +12,7 @@ import { Tail } from './tail.ts';
 
 const { signal } = new AbortController();
 
-test('a segment that continues another history is named, although no revision is missing', async () => {
+test('reports a segment that continues a different history, although no revision is missing', async () => {
   const store = memoryStore('a');
   const record = (main: bigint, text: string) => {
     const key = encodeRevision({ main, sub: 0n, tombstone: false });

@@ -1,4 +1,4 @@
-/** Reads recorded changes in their order, each with its time. */
+/** Reads the change log in order, with the time of each change. */
 import { saltOf } from '../catalog/fingerprints.ts';
 import { type KeyValue, parseKeyValue } from '../mvcc/key-value.ts';
 import { mainOf, parseRevision, type Revision, subOf } from '../mvcc/revision.ts';
@@ -11,19 +11,20 @@ import { Tail } from './tail.ts';
 
 export interface Dated<Kept> {
   readonly kept: Kept;
-  /** The cluster had this change by then. Undefined within a very large transaction. */
+  /** The change had happened by this mark. Undefined within a very large transaction. */
   readonly by: TimeMark | undefined;
-  /** The change came later; undefined at the beginning of a row. */
+  /** The change happened after this mark. Undefined at the start of a contiguous range. */
   readonly after: TimeMark | undefined;
 }
 
-/** A mark follows the changes that one answer of etcd brought, which can be all keys of a large deletion. */
+/** A time mark follows the changes of one watch response, which can include every key of a large deletion. */
 const MOST_WAITING = 20_000;
 
 /**
- * @param segments of one lineage. If a row of revisions ends, the next one follows
- * @param keep gets each change once, as views, and returns what is needed of it
- * @param onGap gets the last revision before a gap, and the first one after it. Without a gap between them, another history follows
+ * @param segments of one lineage. When a contiguous range of revisions ends, reading continues with the next range
+ * @param keep is called once per change, with views, and returns the part to keep
+ * @param onGap is called with the last revision before a gap and the first one after it. If they are adjacent, a
+ *   different history follows
  */
 export async function* datedChanges<Kept>(
   segments: readonly StoredSegment[],
@@ -53,7 +54,7 @@ async function* dated<Kept>(
   let last: Buffer = Buffer.alloc(0);
   for await (const entry of entries) {
     if (entry.kind === 'header' && saltOf(entry.header) !== salt) tail = new Tail((salt = saltOf(entry.header)));
-    // Older releases recorded on after the cluster had gone back to an earlier state.
+    // Older releases kept recording after the cluster had been rolled back to an earlier state.
     if (entry.kind === 'earlier' && tail.contradictsAny(entry.records)) {
       onOtherHistory(mainOf(last));
       tail = new Tail(salt);

@@ -31,7 +31,7 @@ async function record(path: string, revision: bigint, ageMs: number): Promise<vo
   utimesSync(path, changed, changed);
 }
 
-test('changes of an earlier recorder wait until the store takes them, and the newest file stays: another daemon may still write it', async () => {
+test('changes of an earlier recorder wait until the store accepts them, and the newest file stays because another daemon may still be writing it', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'deliver-'));
   const [store, changes] = [join(folder, 'store'), join(folder, 'changes')];
   const cluster = clusterConfig();
@@ -48,7 +48,7 @@ test('changes of an earlier recorder wait until the store takes them, and the ne
   const deliver = () => deliverChanges({ cluster: cluster.name }, context);
   await record(join(changes, cluster.name, 'old.tape'), 2n, HOUR);
   await record(join(changes, cluster.name, 'new.tape'), 3n, 0);
-  writeFileSync(store, 'no folder');
+  writeFileSync(store, 'not a directory');
   expect(await deliver()).toEqual({ waiting: 2 });
   rmSync(store);
   mkdirSync(store);

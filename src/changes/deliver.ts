@@ -1,6 +1,6 @@
 /**
- * Brings changes to the stores that this machine recorded before another daemon was elected, such as during an outage of the stores.
- * The other daemon may have found no more than what etcd still had.
+ * Uploads changes that this host recorded before another daemon became active, for example during a store outage. The
+ * other daemon may have recorded only what etcd still had.
  */
 import { readdir } from 'node:fs/promises';
 import { signerIfReadable } from '../catalog/signing.ts';
@@ -11,11 +11,14 @@ import type { Store } from '../store/types.ts';
 import { changesFolder } from './folder.ts';
 import { TAPE, Uploads } from './uploads.ts';
 
-/** Several daemons may share a folder, and the elected one still writes its newest file. It ends each one after `changes.every`. */
+/**
+ * Several daemons may share a directory, and the active daemon is still writing its newest file. It closes each file
+ * after `changes.every`.
+ */
 const ABANDONED_MS = 10 * 60_000;
 
 export interface Delivered {
-  /** Files that some store does not have yet, also those that were too new for this. */
+  /** Number of files that are still missing from a store, including those that were too recent to upload. */
   readonly waiting: number;
 }
 
@@ -44,7 +47,7 @@ export function openUploads(
     signer: signerIfReadable(cluster, logger),
     logger,
     signal,
-    // Without an identity, this machine cannot read its own segments to join them.
+    // Without an identity, this host cannot read its own segments to join them.
     keepPlain: encryption.recipients.length > 0 && encryption.identity === undefined,
   });
 }

@@ -1,6 +1,6 @@
 /**
- * The local folder of a recorder: `<changes.folder>/<cluster>`. It holds changes that are not in all
- * stores yet, and `state.json`, from which a recorder goes on although no store answers.
+ * The local directory of a recorder: `<changes.folder>/<cluster>`. It holds changes that are not in all stores yet, and
+ * `state.json`, from which a recorder resumes even if no store responds.
  */
 import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
@@ -8,30 +8,30 @@ import type { ClusterConfig, Config } from '../config/types.ts';
 import { replaceSmallFile } from '../store/local/small-file.ts';
 import type { BreakReason } from './report.ts';
 
-/** A full backup is needed. */
+/** A request for a full backup. */
 export interface Need {
   readonly reason: BreakReason;
   readonly sinceMs: number;
-  /** The changes before this revision are missing, so the backup must hold them. */
+  /** The changes before this revision are missing, so the backup must contain them. */
   readonly from: bigint;
 }
 
 export interface RecordingState {
-  /** Hex. */
+  /** In hexadecimal. */
   readonly clusterId: string;
   /** Undefined until there is a backup to which the changes belong. */
   readonly lineage: string | undefined;
-  /** The last revision that is on the disk or in a store. */
+  /** The last revision that is on disk or in a store. */
   readonly recorded: bigint;
-  /** Of raft: they never go back in one history. */
+  /** The raft term and index never decrease within one history. */
   readonly term: bigint;
   readonly index: bigint;
-  /** Of etcd's users and roles at the last look. */
+  /** The revision of etcd's users and roles at the last check. */
   readonly authRevision: bigint | undefined;
   readonly need: Need | undefined;
   /** Fingerprints of the last changes up to `recorded`. Older releases do not write them. */
   readonly records?: readonly string[] | undefined;
-  /** The cluster has left this history. The next backup must not continue it. */
+  /** The history that the cluster has diverged from. The next backup must not continue it. */
   readonly ended?: EndedHistory | undefined;
 }
 
@@ -49,7 +49,7 @@ export function changesFolder({ stateDir }: Pick<Config, 'stateDir'>, { name, ch
 const SCHEMA = 1;
 const NUMBERS = new Set(['recorded', 'term', 'index', 'authRevision', 'from']);
 
-/** Undefined if there is none, or it cannot be used: then the stores tell where to go on. */
+/** Returns undefined if the state is missing or unusable. The stores then determine where to resume. */
 export async function readRecordingState(folder: string): Promise<RecordingState | undefined> {
   try {
     const text = await readFile(join(folder, 'state.json'), 'utf8');
@@ -68,7 +68,7 @@ export async function readRecordingState(folder: string): Promise<RecordingState
   }
 }
 
-/** @throws the error of the file system */
+/** @throws the file system error */
 export async function writeRecordingState(folder: string, state: RecordingState): Promise<void> {
   const text = JSON.stringify({ schema: SCHEMA, ...state }, (_, each: unknown) => (typeof each === 'bigint' ? String(each) : each));
   await replaceSmallFile(join(folder, 'state.json'), `${text}\n`, { synced: true });

@@ -1,7 +1,7 @@
 /**
- * The plain content of a segment (docs/formats.md): entries one after the other. Each begins with its
- * length as four bytes, little-endian, and a letter for its kind. Records are exactly those of
- * etcd's bucket `key`, so that a database can be built from them without any calculation.
+ * The plaintext of a segment (docs/formats.md) is a sequence of entries. Each entry starts with its length (four bytes,
+ * little-endian) and a letter for its kind. Records are identical to those in etcd's `key` bucket, so a database can be
+ * built from them without conversion.
  */
 import { WardenError } from '../errors.ts';
 
@@ -9,10 +9,10 @@ export interface SegmentHeader {
   readonly schema: number;
   readonly tool: string;
   readonly cluster: string;
-  /** Hex. */
+  /** In hexadecimal. */
   readonly clusterId: string;
   readonly lineage: string;
-  /** The first revision, as decimal text. */
+  /** The first revision, as a decimal string. */
   readonly first: string;
 }
 
@@ -22,15 +22,15 @@ export type SegmentEntry =
   | { readonly kind: 'record'; readonly key: Buffer; readonly value: Buffer }
   /** The recorder had this revision at this time. */
   | { readonly kind: 'time'; readonly timeMs: number; readonly revision: bigint }
-  /** A lease that a record names. `ttl` is the granted one, in seconds; 0n: it had ended already. */
+  /** A lease that a record refers to. `ttl` is the granted TTL in seconds, or 0n if the lease had already expired. */
   | { readonly kind: 'lease'; readonly id: bigint; readonly ttl: bigint }
-  /** The answer of a member to HashKV. */
+  /** A member's HashKV response. */
   | { readonly kind: 'hash'; readonly revision: bigint; readonly compactRevision: bigint; readonly hash: number }
   /** Fingerprints of earlier records of the same history, as in manifests. */
   | { readonly kind: 'earlier'; readonly records: readonly string[] }
   /** Covers all bytes before it: src/changes/signature.ts. */
   | { readonly kind: 'signature'; readonly signature: string }
-  /** The last entry. Without it, the segment is cut off. */
+  /** The last entry. A segment without it is truncated. */
   | { readonly kind: 'end'; readonly last: bigint; readonly records: number };
 
 export const SEGMENT_SCHEMA = 1;
@@ -49,7 +49,7 @@ const LETTERS = {
 export const PREFIX = 5;
 const PUT_KEY = 17;
 const DELETE_KEY = 18;
-/** A transaction of etcd can have more than one large value, but a record has one of at most 2 GiB, and 1.5 MiB by default. */
+/** An etcd transaction can have several large values, but a record has only one: at most 2 GiB, and 1.5 MiB by default. */
 const LONGEST_ENTRY = 2 ** 31 - 1;
 
 export function encodeHeader(header: SegmentHeader): Buffer {
@@ -64,7 +64,7 @@ export function encodeRecordStart(revision: Buffer, valueLength: number): Buffer
   return beginRecord(Buffer.allocUnsafe(PREFIX + revision.length), revision, valueLength);
 }
 
-/** The whole entry in one buffer. */
+/** Encodes a complete record entry into one buffer. */
 export function encodeRecord(revision: Buffer, value: Buffer): Buffer {
   const entry = beginRecord(Buffer.allocUnsafe(PREFIX + revision.length + value.length), revision, value.length);
   value.copy(entry, PREFIX + revision.length);
@@ -121,9 +121,9 @@ function numbers(letter: number, values: readonly bigint[]): Buffer {
 }
 
 /**
- * Cuts blocks of any size between entries, and checks that the last entry is there. An entry that
- * spans two blocks comes alone.
- * @returns views of the blocks: use them before the next one
+ * Splits blocks of any size at entry boundaries, and checks that the end entry is present. An entry that spans two
+ * blocks is yielded on its own.
+ * @returns views of the blocks, each valid until the next one is requested
  * @throws WardenError `changes-damaged`
  */
 export async function* wholeEntries(blocks: AsyncIterable<Buffer>, name: string): AsyncGenerator<Buffer> {
@@ -134,8 +134,8 @@ export async function* wholeEntries(blocks: AsyncIterable<Buffer>, name: string)
   function endOf(bytes: Buffer, at: number): number | undefined {
     if (bytes.length - at < PREFIX) return undefined;
     const length = bytes.readUInt32LE(at);
-    if (length === 0 || length > LONGEST_ENTRY) fault = `an entry has the impossible length ${length}`;
-    else if (ended) fault = 'there is an entry after its end';
+    if (length === 0 || length > LONGEST_ENTRY) fault = `an entry has the invalid length ${length}`;
+    else if (ended) fault = 'an entry follows the end of the segment';
     if (fault !== undefined || bytes.length - at - 4 < length) return undefined;
     ended = bytes[at + 4] === LETTERS.end;
     return at + 4 + length;
@@ -157,11 +157,11 @@ export async function* wholeEntries(blocks: AsyncIterable<Buffer>, name: string)
     if (fault !== undefined) throw damaged(name, fault);
     if (to < block.length) rest = Buffer.from(block.subarray(to));
   }
-  if (!ended || rest.length > 0) throw damaged(name, 'it is cut off');
+  if (!ended || rest.length > 0) throw damaged(name, 'the segment is truncated');
 }
 
 /**
- * Reads entries from blocks of any size. Records are views: use them before the next entry.
+ * Reads entries from blocks of any size. Records are views that are valid until the next entry is requested.
  * @throws WardenError `changes-damaged`
  */
 export async function* readEntries(blocks: AsyncIterable<Buffer>, name: string): AsyncGenerator<SegmentEntry> {
@@ -172,13 +172,13 @@ export async function* readEntries(blocks: AsyncIterable<Buffer>, name: string):
     }
 }
 
-/** Length of the revision if the entry is a record, otherwise 0. It stands {@link PREFIX} bytes after the beginning. */
+/** Returns the length of the revision if the entry is a record, otherwise 0. The revision starts {@link PREFIX} bytes into the entry. */
 export function revisionLengthAt(bytes: Buffer, at: number): number {
   const letter = bytes[at + 4];
   return letter === LETTERS.put ? PUT_KEY : letter === LETTERS.delete ? DELETE_KEY : 0;
 }
 
-/** Undefined for a kind of a later version, which only adds information. */
+/** Returns undefined for an entry kind from a later version. Such entries only add information. */
 export function entryAt(bytes: Buffer, at: number, name: string): SegmentEntry | undefined {
   return decode(bytes.subarray(at + 4, at + 4 + bytes.readUInt32LE(at)), name);
 }
@@ -193,10 +193,10 @@ export interface WholePart {
 }
 
 /**
- * What a crash left whole of a tape: everything up to the last time mark. Undefined without a complete
- * revision.
+ * Finds the part of a local segment that is intact after a crash: everything up to the last time mark. Returns
+ * undefined if there is no complete revision.
  */
-export function readPrefix(bytes: Buffer, name = 'a tape'): WholePart | undefined {
+export function readPrefix(bytes: Buffer, name = 'a local segment'): WholePart | undefined {
   let header: SegmentHeader | undefined;
   let whole: WholePart | undefined;
   let records = 0;
@@ -212,7 +212,7 @@ export function readPrefix(bytes: Buffer, name = 'a tape'): WholePart | undefine
   return whole;
 }
 
-/** Undefined for a kind of a later version, which only adds information. */
+/** Returns undefined for an entry kind from a later version. Such entries only add information. */
 function decode(entry: Buffer, name: string): SegmentEntry | undefined {
   const letter = entry[0];
   const body = entry.subarray(1);
@@ -251,16 +251,17 @@ function parseHeader(body: Buffer, name: string): SegmentHeader {
   try {
     value = JSON.parse(body.toString());
   } catch {
-    throw damaged(name, 'its header is not JSON');
+    throw damaged(name, 'the segment header is not valid JSON');
   }
   const { schema, tool, cluster, clusterId, lineage, first } = value as Partial<SegmentHeader>;
   const texts = [tool, cluster, clusterId, lineage, first];
-  if (typeof schema !== 'number' || !texts.every((text) => typeof text === 'string')) throw damaged(name, 'its header is incomplete');
+  if (typeof schema !== 'number' || !texts.every((text) => typeof text === 'string'))
+    throw damaged(name, 'the segment header is incomplete');
   if (schema > SEGMENT_SCHEMA)
     throw new WardenError('newer-schema', `${name} was written by a newer etcd-warden (schema ${schema})`, { hint: 'upgrade etcd-warden' });
   return value as SegmentHeader;
 }
 
 export function damaged(name: string, why: string): WardenError {
-  return new WardenError('changes-damaged', `the changes in ${name} are damaged: ${why}`);
+  return new WardenError('changes-damaged', `the change log in ${name} is damaged: ${why}`);
 }

@@ -1,6 +1,6 @@
 /**
- * The job `record`: records the changes of a cluster as long as the daemon wants. When the row of
- * revisions breaks, it asks the daemon for a backup, and goes on meanwhile.
+ * The `record` job records the change log of a cluster until the daemon stops it. If the revisions stop being
+ * contiguous, the job requests a backup from the daemon and keeps recording in the meantime.
  */
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
@@ -30,27 +30,33 @@ import { readStoredChanges } from './stored.ts';
 import type { Uploads } from './uploads.ts';
 import { Users } from './users.ts';
 
-/** The daemon then starts the job again, with the present secrets. */
+/** After this time, the daemon restarts the job with the current secrets. */
 const LONGEST_RUN_MS = 6 * 60 * 60_000;
 const REPORT_MS = 2_000;
-/** If nothing has changed. The daemon takes it as a sign of life. */
+/** Report interval while nothing changes. The daemon treats the report as a heartbeat. */
 const SAME_REPORT_MS = 20_000;
 const SAVE_MS = 10_000;
 const RETRY_MS = 5_000;
-/** How often to look for a new backup: while one is needed, and otherwise. */
+/** Poll intervals for a new backup: while one is needed, and otherwise. */
 const NEED_MS = 5_000;
 const CALM_MS = 10 * 60_000;
-/** Time between two comparisons with a member. */
+/** Delay before the first hash checkpoint, and the interval between later ones. */
 const FIRST_CHECK_MS = 60_000;
 const CHECK_MS = 30 * 60_000;
-/** Part of the daemon's grace period in which the last changes go to the stores (see STOP_SHARE in daemon/child.ts). */
+/** Share of the daemon's grace period for uploading the last changes (see STOP_SHARE in daemon/child.ts). */
 const FLUSH_SHARE = 0.25;
-/** Lists of backups are large. One process records many clusters, which often start together. By stores, so that a slow one delays no other. */
+/**
+ * Backup listings are large, and one process records many clusters, which often start together. The limit is per set of
+ * stores, so that a slow store delays no others.
+ */
 const reading = placesByName(8);
-/** Members are asked for hashes. A backup waits for the lock that this takes, so it must not take long. */
+/** Limits concurrent HashKV calls. A backup waits for the lock that such a call takes, so the call must not take long. */
 const hashing = new Places(4);
 
-/** Resolves after the signal of the context, or when the job should start again. @throws WardenError */
+/**
+ * Resolves when the context's signal aborts, or when the job should be restarted.
+ * @throws WardenError
+ */
 export async function recordChanges(
   { cluster: name }: { readonly cluster: string },
   context: JobContext,
@@ -65,7 +71,7 @@ export async function recordChanges(
   });
 }
 
-/** One process records many clusters. When the disk of a store hangs, the clusters that use it must not take all threads. */
+/** One process records many clusters. If the disk of a store hangs, the clusters that use it must not occupy all threads. */
 async function shareDisks(stores: readonly (StoreConfig | undefined)[]): Promise<void> {
   const mounts = await readMounts();
   for (const store of stores) {
@@ -95,7 +101,7 @@ class Job {
   #state: RecordingState | undefined;
   #saving: Promise<void> = Promise.resolve();
   #isSaved = true;
-  /** Why the last row ended. */
+  /** Why the last contiguous range ended. */
   #break: Break | undefined;
   #backup: NewestBackup | undefined;
   #breaks: RecordingReport['broken'];
@@ -137,14 +143,17 @@ class Job {
       const error = asError(thrown);
       const isNew = this.#problem?.message !== error.message;
       this.#problem = error;
-      this.#context.logger[isNew ? 'warn' : 'debug']({ error }, 'changes cannot be recorded now; the daemon tries again');
-      // Perhaps the disk is full, and this gives room.
+      this.#context.logger[isNew ? 'warn' : 'debug']({ error }, 'cannot record the change log; the daemon will retry');
+      // The disk may be full, and uploading frees up space.
       await this.#uploads.send();
       await this.#sleep(RETRY_MS);
     }
   }
 
-  /** One row of revisions. @returns why it broke; undefined if it only has to be continued */
+  /**
+   * Records one contiguous range of revisions.
+   * @returns why the range ended; undefined if recording can simply resume
+   */
   async #record(): Promise<Break | undefined> {
     const { logger, now } = this.#context;
     const { changes, encryption } = this.#cluster;
@@ -189,7 +198,7 @@ class Job {
       limit: this.#limit.signal,
     });
     this.#problem = undefined;
-    logger.info({ after: String(start.last), lineage: start.lineage }, 'changes are recorded');
+    logger.info({ after: String(start.last), lineage: start.lineage }, 'recording the change log');
     const watching = Promise.all([this.#watch(ended), this.#checkNowAndThen(this.#recorder, ended.signal)]);
     try {
       return await this.#recorder.run();
@@ -232,7 +241,7 @@ class Job {
     return { start, clusterId: seen.clusterId };
   }
 
-  /** Another daemon may have recorded the last changes. Empty if they cannot be read here. */
+  /** Reads the fingerprints of the last changes, which another daemon may have recorded. Empty if this host cannot read them. */
   async #readRecords({ lineage, last }: Start): Promise<readonly string[]> {
     if (lineage === undefined) return [];
     const { changes } = this.#stores;
@@ -243,22 +252,25 @@ class Job {
       if (newest !== undefined)
         return (await readTail([newest], { stores: changes, identities: await identityFor(this.#cluster), signal })).records;
     } catch (error) {
-      this.#context.logger.debug({ error: asError(error) }, 'the last recorded changes cannot be compared with the cluster');
+      this.#context.logger.debug({ error: asError(error) }, 'cannot compare the end of the change log with the cluster');
     }
     return this.#backup?.lineage === lineage && this.#backup.revision === last ? (this.#backup.records ?? []) : [];
   }
 
-  /** The changes that waited for a backup belong to its lineage. */
+  /** Assigns the changes that were waiting for a backup to the lineage of that backup. */
   async #adopt(pending: string, lineage: string): Promise<void> {
     for (const name of (await readdir(pending).catch((): string[] => [])).toSorted())
       await this.#uploads.seal(join(pending, name), lineage);
     void this.#uploads.send();
   }
 
-  /** Waits until the stores have taken the changes that fill the folder. */
+  /** Waits until the changes that fill the directory have been uploaded. */
   async #drain(): Promise<void> {
     const { limit: limitBytes } = this.#cluster.changes;
-    this.#context.logger.error({ limit: limitBytes }, 'no changes are recorded, because the local folder has reached its limit');
+    this.#context.logger.error(
+      { limit: limitBytes },
+      'change log recording has stopped because the local directory has reached its size limit',
+    );
     while (this.#uploads.bytes > limitBytes / 2 && !this.#stop.aborted) {
       await this.#uploads.send();
       if (this.#uploads.failure !== undefined) await this.#sleep(RETRY_MS);
@@ -270,12 +282,12 @@ class Job {
     this.#breaks = { reason: need.reason, count: (this.#breaks?.count ?? 0) + 1 };
     const { logger } = this.#context;
     const facts = { reason: need.reason, revision: String(need.from) };
-    // As for each new cluster.
+    // `no-backup` is normal for every new cluster.
     logger[need.reason === 'no-backup' ? 'info' : 'warn'](facts, `a full backup is needed: ${WHY[need.reason]}`);
     this.#report();
   }
 
-  /** Looks for changed users, and ends the row when a new backup tells to which lineage the changes belong. */
+  /** Polls for changed users, and ends the range when a new backup determines the lineage of the changes. */
   async #watch(ended: AbortController): Promise<void> {
     let lookedMs = performance.now();
     for (; !ended.signal.aborted && !this.#stop.aborted; await this.#sleep(NEED_MS, ended.signal)) {
@@ -320,7 +332,7 @@ class Job {
       if (isMet) this.#save({ need: undefined });
       return backup.lineage !== lineage;
     } catch (error) {
-      if (!this.#stop.aborted) logger.debug({ error: asError(error) }, 'it is unknown whether there is a new backup');
+      if (!this.#stop.aborted) logger.debug({ error: asError(error) }, 'cannot check for a new backup');
       return false;
     }
   }
@@ -343,7 +355,7 @@ class Job {
       .then(() => writeRecordingState(this.#folder, state))
       .catch((error: unknown) => {
         this.#isSaved = false;
-        this.#context.logger.debug({ error: asError(error) }, 'the state of the recorder is not saved');
+        this.#context.logger.debug({ error: asError(error) }, 'cannot save the recorder state');
       });
   }
 
@@ -364,7 +376,12 @@ class Job {
     const nowMs = performance.now();
     if (text === this.#reported.text && nowMs - this.#reported.atMs < SAME_REPORT_MS) return;
     this.#reported = { text, atMs: nowMs };
-    this.#context.progress({ step: 'record', bytes: changes.waitingBytes, message: `revision ${changes.revision} is recorded`, changes });
+    this.#context.progress({
+      step: 'record',
+      bytes: changes.waitingBytes,
+      message: `recorded up to revision ${changes.revision}`,
+      changes,
+    });
   }
 
   async #sleep(ms: number, signal: AbortSignal = this.#stop): Promise<void> {
@@ -375,13 +392,13 @@ class Job {
 const WHY: Readonly<Record<Need['reason'], string>> = {
   jump: 'etcd did not send all changes',
   compacted: 'etcd compacted changes before they were recorded',
-  'other-history': 'this is another cluster than before, or it went back to an earlier state',
-  'no-backup': 'there is none to which the changes belong',
-  'users-changed': 'users or roles of etcd have changed',
-  'folder-full': 'the recording had stopped, because the local folder was full',
+  'other-history': 'the cluster was replaced, or rolled back to an earlier state',
+  'no-backup': 'the change log has no base backup',
+  'users-changed': 'etcd users or roles have changed',
+  'folder-full': 'recording stopped because the local directory was full',
 };
 
-/** The history that the cluster has left, as far as it was recorded. */
+/** Returns the history that the cluster has diverged from, as far as it was recorded. */
 function historyLeft(before: RecordingState | undefined): EndedHistory | undefined {
   if (before?.lineage === undefined) return before?.ended;
   return { clusterId: before.clusterId, lineage: before.lineage, recorded: before.recorded, records: before.records ?? [] };

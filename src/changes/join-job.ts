@@ -1,4 +1,4 @@
-/** The job that joins the recorded changes of a cluster, on each of its stores. */
+/** The job that joins the change log segments of a cluster in each of its stores. */
 import { identityFor } from '../archive/identity.ts';
 import { signerIfReadable, trustOf } from '../catalog/signing.ts';
 import type { ClusterConfig, StoreConfig } from '../config/types.ts';
@@ -14,7 +14,10 @@ export interface JoinedStore extends JoinResult {
   readonly remark?: Remark;
 }
 
-/** @param deletedObjects whether deleted objects stay in a store: nothing is joined there, because everything would be stored twice */
+/**
+ * @param deletedObjects reports whether a store retains deleted objects. Nothing is joined in such a store, because
+ *   everything would be stored twice
+ */
 export async function joinChanges(
   cluster: ClusterConfig,
   deletedObjects: (store: StoreConfig, context: JobContext) => Promise<{ readonly stay: boolean; readonly remark?: Remark }>,
@@ -33,11 +36,11 @@ export async function joinChanges(
       try {
         const { stay, remark } = await deletedObjects(config.stores[store.name]!, context);
         if (stay) continue;
-        progress({ step: 'join', message: 'joining recorded changes', subject: store.name });
+        progress({ step: 'join', message: 'joining change log segments', subject: store.name });
         done.push({ ...(await joinSegments(store, name, options)), ...(remark === undefined ? {} : { remark }) });
       } catch (error) {
         signal.throwIfAborted();
-        logger.warn({ store: store.name, error: asError(error) }, 'recorded changes were not joined');
+        logger.warn({ store: store.name, error: asError(error) }, 'cannot join change log segments');
       }
     }
     return done;

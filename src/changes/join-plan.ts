@@ -1,27 +1,27 @@
-/** Decides which segments become one, so that a day of changes is tens of objects. Pure. */
+/** Decides which segments to join, so that a day of changes takes only tens of objects. Pure. */
 import type { Segment } from './segments.ts';
 
 export interface JoinPlan<S> {
-  /** Each is an unbroken row, in order. */
+  /** Each group is a contiguous range of revisions, in order. */
   readonly groups: readonly (readonly S[])[];
-  /** Segments whose changes another one has completely: a join was interrupted, or two daemons recorded. */
+  /** Segments that another segment fully covers, because a join was interrupted or two daemons were recording. */
   readonly covered: readonly { readonly segment: S; readonly by: S }[];
 }
 
 type Joinable = Pick<Segment, 'key' | 'lineage' | 'first' | 'last' | 'bytes' | 'storedMs' | 'encrypted'>;
 
 const HOUR_MS = 60 * 60_000;
-/** Segments that were stored in the same period become one. */
+/** Segments that were stored in the same period are joined. */
 const PERIOD_MS = 4 * HOUR_MS;
-/** Slow stores still get them under their old names. */
+/** Wait this long after a period, because slow stores may still receive its segments under their old names. */
 const REST_MS = 2 * HOUR_MS;
 const MOST_BYTES = 256 * 2 ** 20;
-/** Fewer segments cost little. */
+/** Joining fewer segments saves too little. */
 const LEAST = 10;
-/** In one run, so that it ends soon. */
+/** Keeps each run short. */
 const MOST_GROUPS = 12;
 
-/** @param encrypted joins only segments that are encrypted, or only those that are not */
+/** @param encrypted whether to join only encrypted segments or only unencrypted ones */
 export function planJoins<S extends Joinable>(segments: readonly S[], encrypted: boolean, nowMs: number): JoinPlan<S> {
   const isSettled = ({ storedMs }: S): boolean => periodOf(storedMs) + PERIOD_MS + REST_MS <= nowMs;
   const covered: { segment: S; by: S }[] = [];
@@ -60,7 +60,7 @@ function periodOf(ms: number): number {
   return Math.floor(ms / PERIOD_MS) * PERIOD_MS;
 }
 
-/** The widest of those that begin at the same revision comes first. All machines agree on the order. */
+/** Among segments that start at the same revision, the widest comes first. All hosts agree on the order. */
 function byRange(a: Joinable, b: Joinable): number {
   if (a.first !== b.first) return a.first < b.first ? -1 : 1;
   if (a.last !== b.last) return a.last > b.last ? -1 : 1;

@@ -24,7 +24,7 @@ const MINUTE = 60_000;
 const RECIPIENT = 'age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p';
 let names = 0;
 
-/** Stores the revisions from `first` to `last`, one minute after each other. */
+/** Stores the revisions from `first` to `last`, one minute apart. */
 async function seed(store: MemoryStore, first: number, last: number, recipients: readonly string[] = [], text = ''): Promise<string> {
   const header = { schema: 1, tool: 'test', cluster: 'prod', clusterId: 'a', lineage: LINEAGE_ONE, first: String(first) };
   const entries = [encodeHeader(header)];
@@ -72,7 +72,7 @@ async function revisionsIn(store: MemoryStore): Promise<number[]> {
 }
 
 describe('joining segments', () => {
-  test('replaces the small ones of some hours by one, without a change lost or doubled', async () => {
+  test('replaces the small segments of several hours with one, without losing or duplicating a change', async () => {
     const store = memoryStore('a');
     for (let first = 1; first <= 230; first += 10) await seed(store, first, first + 11);
     expect(await joined(store)).toEqual({ store: 'a', written: 1, removed: 23, unreadable: 0 });
@@ -80,7 +80,7 @@ describe('joining segments', () => {
     expect(await joined(store, [], 24)).toMatchObject({ written: 0, removed: 0 });
   });
 
-  test('leaves recent ones, few ones, and both sides of a gap apart', async () => {
+  test('skips recent segments and small groups, and does not join across a gap', async () => {
     const store = memoryStore('a');
     for (let first = 1; first <= 200; first += 10) if (first !== 101) await seed(store, first, first + 9);
     expect(await joined(store, [], 5)).toMatchObject({ written: 0 });
@@ -91,7 +91,7 @@ describe('joining segments', () => {
     ]);
   });
 
-  test('goes on where a crash interrupted it', async () => {
+  test('resumes after a crash', async () => {
     const store = memoryStore('a');
     for (let first = 1; first <= 150; first += 10) await seed(store, first, first + 9);
     store.fail('delete', new Error('crashed'), '0000000000000000021-');
@@ -101,7 +101,7 @@ describe('joining segments', () => {
     expect(await revisionsIn(store)).toEqual(Array.from({ length: 150 }, (_, index) => index + 1));
   });
 
-  test('leaves a segment that has other changes for revisions of a larger one', async () => {
+  test('keeps a segment whose changes differ from those of a covering segment', async () => {
     const store = memoryStore('a');
     await seed(store, 1, 100);
     await seed(store, 11, 20);
@@ -110,13 +110,13 @@ describe('joining segments', () => {
     expect((await listSegments(store, 'prod', { signal })).map(({ first }) => first)).toEqual([1n, 41n]);
   });
 
-  test('never makes one file of two histories', async () => {
+  test('never joins two histories into one segment', async () => {
     const store = memoryStore('a');
     for (let first = 1; first <= 200; first += 10) await seed(store, first, first + 12, [], first > 100 ? 'another history' : '');
     expect(await joined(store)).toMatchObject({ written: 0, removed: 0 });
   });
 
-  test('deletes nothing if the new object cannot be read again', async () => {
+  test('deletes nothing if the new object cannot be read back', async () => {
     const store = memoryStore('a');
     for (let first = 1; first <= 150; first += 10) await seed(store, first, first + 9);
     store.fail('stream', new Error('unreadable'), '0000000000000000001-0000000000000000150');
@@ -124,7 +124,7 @@ describe('joining segments', () => {
     expect(store.objects.size).toBe(16);
   });
 
-  test('joins encrypted ones from the local folder, and leaves those that it lacks', async () => {
+  test('joins encrypted segments from their local plaintext copies, and skips those without a copy', async () => {
     const store = memoryStore('a');
     for (let first = 1; first <= 150; first += 10) await seed(store, first, first + 9, [RECIPIENT]);
     expect(await joined(store, [RECIPIENT])).toMatchObject({ written: 1, removed: 15 });

@@ -1,6 +1,6 @@
 /**
- * Joins the small segments of a store. The large one is written and read again before the small ones
- * are deleted, so that a crash leaves every change at least once.
+ * Joins the small segments of a store. The joined segment is written and read back before the small ones are deleted,
+ * so that every change survives a crash.
  */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
@@ -22,15 +22,15 @@ import { signedDigest, unchanged } from './signature.ts';
 import { writeEntries } from './write-entries.ts';
 
 export interface JoinOptions {
-  /** Of the recorder: for temporary files, and for what it kept of encrypted segments. */
+  /** The recorder's directory, which holds temporary files and the plaintext copies of encrypted segments. */
   readonly folder: string;
-  /** As for new segments. */
+  /** The same recipients as for new segments. */
   readonly recipients: readonly string[];
-  /** Without them, encrypted segments are joined only as far as the folder has them. */
+  /** Without identities, encrypted segments are joined only if the directory has their plaintext copies. */
   readonly identities?: readonly string[] | undefined;
   /** Signs a joined segment if all its parts are signed. */
   readonly signer?: Signer | undefined;
-  /** Keys whose signatures count. Default: only that of `signer`. */
+  /** Keys whose signatures are trusted. Default: only the key of `signer`. */
   readonly trust?: Trust | undefined;
   readonly logger: Logger;
   readonly signal: AbortSignal;
@@ -39,16 +39,16 @@ export interface JoinOptions {
 
 export interface JoinResult {
   readonly store: string;
-  /** New objects, and the small ones that they replace. */
+  /** Number of objects written, and of small objects that they replaced. */
   readonly written: number;
   readonly removed: number;
-  /** Encrypted segments that stay as they are, because no private key is configured. */
+  /** Number of encrypted segments that were skipped because no private key is configured. */
   readonly unreadable: number;
 }
 
 /**
- * Do not call it for a bucket that locks or keeps deleted objects: everything would be stored twice.
- * @throws WardenError of the store or the disk
+ * Do not call this for a bucket that locks or retains deleted objects: everything would be stored twice.
+ * @throws WardenError from the store or the disk
  */
 export async function joinSegments(store: Store, cluster: string, options: JoinOptions): Promise<JoinResult> {
   const { signal, recipients, logger, now } = options;
@@ -62,21 +62,24 @@ export async function joinSegments(store: Store, cluster: string, options: JoinO
       continue;
     }
     const parts = await signedParts(store, group, options);
-    // Otherwise the joined one would vouch for unsigned changes, or take the signature from the others.
+    // The joined segment would either vouch for unsigned changes or drop the signature of the signed ones.
     const isMixed = parts !== undefined && parts.size > 0 && (parts.size < group.length || options.signer === undefined);
     if (isMixed) {
-      logger.debug({ store: store.name, first: String(group[0]!.first) }, 'recorded changes stay small, because only some are signed');
+      logger.debug(
+        { store: store.name, first: String(group[0]!.first) },
+        'not joining change log segments because only some of them are signed',
+      );
       continue;
     }
     const key = await writeJoined(store, cluster, group, parts, options).catch((error: unknown) => {
       if (!(error instanceof WardenError && error.code === 'changes-damaged')) throw error;
-      logger.error({ store: store.name, first: group[0]!.key, error }, 'some recorded changes are not joined');
+      logger.error({ store: store.name, first: group[0]!.key, error }, 'cannot join some change log segments');
       return undefined;
     });
     if (key === undefined) continue;
     written += 1;
     removed += await removeAll(store, group, options);
-    logger.info({ store: store.name, key, segments: group.length }, 'joined recorded changes');
+    logger.info({ store: store.name, key, segments: group.length }, 'joined change log segments');
   }
   for (const [by, some] of Map.groupBy(covered, (each) => each.by)) {
     if (!(await isWhole(store, by, options))) continue;
@@ -95,8 +98,8 @@ export async function joinSegments(store: Store, cluster: string, options: JoinO
 }
 
 /**
- * The segments that a trusted key has signed, with the SHA-256 of their bytes. Plain copies in the own folder need no
- * signature. Undefined if no keys are configured.
+ * Finds the segments that a trusted key has signed, with the SHA-256 of their bytes. Plaintext copies in the local
+ * directory need no signature. Returns undefined if no keys are configured.
  */
 async function signedParts(
   store: Store,
@@ -126,7 +129,10 @@ async function isReadable(group: readonly Segment[], { folder, identities = [] }
   return true;
 }
 
-/** @returns its name; undefined if another daemon wrote the same one: the next run removes what it covers */
+/**
+ * @returns the object key; undefined if another daemon wrote the same segment, in which case the next run removes the
+ *   segments it covers
+ */
 async function writeJoined(
   store: Store,
   cluster: string,
@@ -137,7 +143,7 @@ async function writeJoined(
   const { signal, recipients } = options;
   const { lineage, first } = group[0]!;
   const { last } = group.at(-1)!;
-  // On every store, the same segments get the same name, so that each is a copy of the others.
+  // The same segments get the same name in every store, so that the results are copies of each other.
   const digest = createHash('sha256')
     .update(group.map(({ key }) => key).join('\n'))
     .digest();
@@ -155,7 +161,10 @@ async function writeJoined(
     await store.upload(key, sealer.spool, { signal, alwaysReadable: true });
     const read = await hashStored(store, key, { signal });
     if (read.storedSha256 !== storedSha256)
-      throw new WardenError('verification-failed', `${key} on ${store.name} does not match its checksum, so the small objects stay`);
+      throw new WardenError(
+        'verification-failed',
+        `${key} on ${store.name} does not match its checksum, so the original segments are kept`,
+      );
     return key;
   } catch (thrown) {
     const error = asError(thrown);
@@ -194,17 +203,20 @@ async function isWhole(store: Store, segment: Segment, options: JoinOptions): Pr
   if (encrypted && (options.identities ?? []).length === 0) return false;
   const keys = keysOf(options);
   try {
-    // Unsigned changes must not replace signed ones.
+    // An unsigned segment must not replace signed ones.
     if (keys !== undefined) return (await signedDigest(store, segment, keys, options)) !== undefined;
     for await (const entry of readEntries(decodeStream(store, key, options), key)) if (entry.kind === 'end') return true;
   } catch (error) {
     options.signal.throwIfAborted();
-    options.logger.error({ store: store.name, key, error: asError(error) }, 'recorded changes cannot be read');
+    options.logger.error({ store: store.name, key, error: asError(error) }, 'cannot read a change log segment');
   }
   return false;
 }
 
-/** The segments whose changes are also in the wide one. A cluster that went back has others for the same revisions. */
+/**
+ * Finds the segments whose changes are also in the covering segment. After a rollback, a cluster has different changes
+ * at the same revisions.
+ */
 async function sameIn(store: Store, by: Segment, segments: readonly Segment[], options: JoinOptions): Promise<Segment[]> {
   const same: Segment[] = [];
   for (const row of rowsOf(segments)) {
@@ -212,20 +224,20 @@ async function sameIn(store: Store, by: Segment, segments: readonly Segment[], o
     const common = { first: row[0]!.first, last: row.at(-1)!.last };
     const revision = await firstDifference(read([by]), read(row), common).catch((error: unknown) => {
       options.signal.throwIfAborted();
-      options.logger.error({ store: store.name, first: row[0]!.key, error: asError(error) }, 'recorded changes cannot be read');
+      options.logger.error({ store: store.name, first: row[0]!.key, error: asError(error) }, 'cannot read a change log segment');
       return common.first;
     });
     if (revision === undefined) same.push(...row);
     else
       options.logger.warn(
         { store: store.name, key: by.key, other: row[0]!.key, revision: String(revision) },
-        'both files of changes stay, because they do not hold the same',
+        'keeping both change log segments because their contents differ',
       );
   }
   return same;
 }
 
-/** Unbroken rows without overlaps, so that each is compared in one pass. */
+/** Groups segments into contiguous ranges without overlaps, so that each range is compared in one pass. */
 function rowsOf(segments: readonly Segment[]): Segment[][] {
   const rows: Segment[][] = [];
   for (const segment of segments.toSorted((a, b) => (a.first < b.first ? -1 : 1))) {
@@ -240,7 +252,7 @@ async function removeAll(store: Store, segments: readonly Segment[], { signal }:
   let removed = 0;
   for (const { key } of segments) {
     const { outcome } = await store.delete(key, { signal });
-    // The next ones are locked too. Retention removes them later.
+    // The following segments are locked too. Retention removes them later.
     if (outcome === 'kept') break;
     if (outcome === 'deleted') removed += 1;
   }

@@ -1,7 +1,4 @@
-/**
- * The last changes that were recorded, as evidence for others: a backup continues their history only if
- * the cluster still has them.
- */
+/** Reads the end of the change log. A backup continues that history only if the cluster still has these changes. */
 import { identityFor } from '../archive/identity.ts';
 import { saltOf } from '../catalog/fingerprints.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
@@ -18,20 +15,20 @@ import { Tail } from './tail.ts';
 export interface LastRecorded {
   readonly lineage: string;
   readonly revision: bigint;
-  /** Fingerprints, which can be compared only with others of this salt. */
+  /** Fingerprints, which are comparable only with fingerprints of the same salt. */
   readonly records: readonly string[];
   readonly salt: string;
-  /** The recorder has seen that the cluster left this history. */
+  /** The recorder has observed that the cluster diverged from this history. */
   readonly ended: boolean;
 }
 
-/** Joined segments are old, so etcd has probably compacted what they hold. */
+/** Larger segments are joined ones. They are old, so etcd has probably compacted their revisions. */
 const MOST_BYTES = 16 * 2 ** 20;
 
 /** A slow store must not delay a backup. */
 const LONGEST_MS = 10_000;
 
-/** From the recorder on this machine, or from the stores. Undefined if neither can tell. Never rejects. */
+/** Reads from the recorder on this host, or else from the stores. Returns undefined if neither has the data. Never rejects. */
 export async function lastRecorded(
   stores: readonly Store[],
   cluster: ClusterConfig,
@@ -51,7 +48,7 @@ async function lastOnThisMachine(config: Config, cluster: ClusterConfig): Promis
   return lineage === undefined || records.length === 0 ? undefined : { lineage, revision: recorded, records, salt, ended: false };
 }
 
-/** Undefined if there are no changes, or they cannot be read here. */
+/** Returns undefined if there is no change log, or if this host cannot read it. */
 async function lastInStores(
   stores: readonly Store[],
   cluster: ClusterConfig,
@@ -67,12 +64,15 @@ async function lastInStores(
       return { lineage: newest.lineage, revision: newest.last, ...tail, ended: false };
     });
   } catch (error) {
-    logger.debug({ error: asError(error) }, 'the last recorded changes could not be read, so the backup is not compared with them');
+    logger.debug({ error: asError(error) }, 'cannot read the end of the change log, so the backup is not compared with it');
     return undefined;
   }
 }
 
-/** Fingerprints of the last changes in the segments. @throws WardenError as `readSegments` */
+/**
+ * Reads the fingerprints of the last changes in the segments.
+ * @throws WardenError as `readSegments` does
+ */
 export async function readTail(
   segments: readonly StoredSegment[],
   options: ReadSegmentOptions,

@@ -1,22 +1,22 @@
 /**
- * Learns the granted TTL of each lease that a change names. etcd's watch does not tell it, and a key
- * whose lease is unknown would never expire after a restore.
+ * Fetches the granted TTL of each lease that a change refers to. An etcd watch does not report the TTL, and a key with
+ * an unknown lease would never expire after a restore.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { LeaseTtl } from '../etcd/lease-ttl.ts';
 import { parseKeyValue } from '../mvcc/key-value.ts';
 import { encodeLease } from './frames.ts';
 
-/** Calls at the same time. Leases come in bursts, when a client starts. */
+/** Leases arrive in bursts when a client starts. */
 const AT_ONCE = 8;
-/** Memory is bounded: an id that was dropped is asked for again. */
+/** Bounds memory use. An evicted lease ID is queried again. */
 const MOST_KNOWN = 100_000;
 const ATTEMPTS = 5;
 const RETRY_MS = 500;
 
 /**
- * The answers that belong to one tape. Otherwise a restore that needs only the later of two segments
- * would lack the leases of its records.
+ * Collects the lease entries that belong to one local segment. Otherwise, a restore that needs only the later of two
+ * segments would lack the leases of its records.
  */
 export class LeaseNotes {
   #answers: Buffer[] = [];
@@ -33,14 +33,14 @@ export class LeaseNotes {
     if (this.#open === 0) for (const resolve of this.#idle.splice(0)) resolve();
   }
 
-  /** Entries for the tape. */
+  /** Returns and clears the entries for the local segment. */
   drain(): readonly Buffer[] {
     const answers = this.#answers;
     this.#answers = [];
     return answers;
   }
 
-  /** Resolves when all questions are answered, or have failed. */
+  /** Resolves when all queries have completed or failed. */
   async settled(): Promise<void> {
     if (this.#open > 0) await new Promise<void>((resolve) => this.#idle.push(resolve));
   }
@@ -54,17 +54,17 @@ interface Question {
 export class Leases {
   readonly #ask: (id: bigint) => Promise<LeaseTtl>;
   readonly #nowMs: () => number;
-  /** Gives up all questions. */
+  /** Aborts all queries. */
   readonly #signal: AbortSignal;
-  /** When a lease may have ended, unless a client renewed it. A client may use its id again after that. */
+  /** When each lease expires unless a client renews it. After that, a client may reuse its ID. */
   readonly #untilMs = new Map<bigint, number>();
   readonly #queued = new Set<bigint>();
   readonly #waiting: Question[] = [];
-  /** No member has answered. The next tape gets them, so that they are missing for a short time only. */
+  /** Leases for which no member responded. They are retried for the next local segment, so they are missing only briefly. */
   #late: bigint[];
   #running = 0;
 
-  /** @param late leases that an earlier process did not ask for */
+  /** @param late leases that an earlier process did not query */
   constructor(ask: (id: bigint) => Promise<LeaseTtl>, nowMs: () => number, signal: AbortSignal, late: readonly bigint[] = []) {
     this.#late = [...late];
     this.#ask = ask;
@@ -94,7 +94,7 @@ export class Leases {
     this.#running -= 1;
   }
 
-  /** Undefined if no member answers. */
+  /** Returns undefined if no member responds. */
   async #answer(id: bigint): Promise<Buffer | undefined> {
     for (let attempt = 1; !this.#signal.aborted; attempt += 1) {
       try {
@@ -108,7 +108,7 @@ export class Leases {
           this.#late.push(id);
           return undefined;
         }
-        // Meanwhile the recorder may have changed to another member.
+        // In the meantime, the recorder may have switched to another member.
         await sleep(RETRY_MS * attempt, undefined, { signal: this.#signal }).catch(() => undefined);
       }
     }
@@ -116,13 +116,13 @@ export class Leases {
   }
 }
 
-/** Leases that records of a tape name, without an answer in it: a crash came first. */
+/** Finds the leases that the records of a local segment refer to, but whose TTL was not recorded before a crash. */
 export function unansweredLeases(tape: Buffer): readonly bigint[] {
   const named = new Set<bigint>();
   const answered = new Set<bigint>();
   for (let at = 0; tape.length - at > 4; at += 4 + tape.readUInt32LE(at)) {
     const entry = tape.subarray(at + 4, at + 4 + tape.readUInt32LE(at));
-    // `P`, a revision of 17 bytes, and the KeyValue; or `L`, and the id (docs/formats.md).
+    // `P`, a revision of 17 bytes, and the KeyValue; or `L`, and the lease ID (docs/formats.md).
     if (entry[0] === 0x50) named.add(parseKeyValue(entry.subarray(18)).lease);
     else if (entry[0] === 0x4c) answered.add(entry.readBigInt64LE(1));
   }

@@ -9,9 +9,9 @@ import { Tail } from './tail.ts';
 const ASK_EVERY_MS = 500;
 
 /**
- * @returns the first revision at which the member has another change than the backup; undefined if there is none, or if
- *   etcd has compacted them all
- * @throws WardenError if the member does not answer
+ * @returns the first revision at which the member has a different change than the backup; undefined if there is none,
+ *   or if etcd has compacted all fingerprinted revisions
+ * @throws WardenError if the member does not respond
  */
 export async function liveDifference(
   access: ClusterAccess,
@@ -35,7 +35,7 @@ export async function liveDifference(
         const { broken, again, records } = chain.take(answer);
         if (broken?.differs === true) found = broken.next;
         if (again === true) isOver = false;
-        // An answer without changes comes after all older ones.
+        // A response without events arrives only after all older changes.
         const isEnd = !answer.created && answer.events.length === 0;
         return broken !== undefined || again === true || records > 0 || isEnd ? 'stop' : undefined;
       },

@@ -5,11 +5,11 @@ import { findWay, nearest, placeTime, restorableRanges, searchFrom } from './mom
 const base = (revision: number, first = revision) => ({ revision: BigInt(revision), first: BigInt(first) });
 const range = (first: number, last: number) => ({ first: BigInt(first), last: BigInt(last) });
 
-describe('the way to a revision', () => {
+describe('the restore path to a revision', () => {
   const bases = [base(10), base(50), base(90, 70)];
   const segments = [range(11, 30), range(31, 60), range(61, 65)];
 
-  test('begins with the newest backup whose changes are complete', () => {
+  test('starts from the newest backup whose change log is complete', () => {
     expect(findWay(60n, bases, segments)).toEqual({ base: bases[1], segments: [segments[1]] });
     expect(findWay(49n, bases, segments)).toEqual({ base: bases[0], segments: segments.slice(0, 2) });
     // Without the changes after 50, the older backup cannot help either.
@@ -51,7 +51,7 @@ describe('the revision at a time', () => {
     expect(placeTime(marks, 99)).toBeUndefined();
   });
 
-  test('property: the search finds the last item whatever the guess, with few questions if the guess is good', async () => {
+  test('property: the search finds the last item for any guess, with few probes if the guess is good', async () => {
     const { below } = seeded(5);
     for (let run = 0; run < 200; run += 1) {
       const count = 1 + below(500);

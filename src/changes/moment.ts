@@ -1,10 +1,10 @@
-/** Decides how a revision can be restored, and which revision a time means. Pure. */
+/** Decides how a revision can be restored, and which revision corresponds to a time. Pure. */
 import { chooseSegments, coverage, type RevisionRange } from './segments.ts';
 
-/** A backup that a restore can begin with. */
+/** A backup that a restore can start from. */
 export interface Base {
   readonly revision: bigint;
-  /** The oldest revision that it can give by itself, from the history in it. */
+  /** The oldest revision that can be restored from the history in the backup alone. */
   readonly first: bigint;
 }
 
@@ -16,14 +16,14 @@ export interface TimeMark {
 
 export interface Way<B, S> {
   readonly base: B;
-  /** They cover all revisions after the backup. Empty: the backup ends at the revision. */
+  /** The segments that cover all revisions after the backup. Empty if the backup ends at the target revision. */
   readonly segments: readonly S[];
 }
 
 /**
- * The newest backup up to this revision whose changes are complete. A later backup can have the
- * revision in its history, but it lacks the leases that have ended since.
- * @param bases of one lineage, as the segments; later ones are preferred
+ * Finds the newest backup up to this revision whose change log is complete. A later backup may have the revision in its
+ * history, but it lacks the leases that have expired since.
+ * @param bases of the same lineage as the segments; later backups are preferred
  */
 export function findWay<B extends Base, S extends RevisionRange>(
   revision: bigint,
@@ -38,7 +38,7 @@ export function findWay<B extends Base, S extends RevisionRange>(
   return undefined;
 }
 
-/** Rows of changes that continue a backup, each from the revision of its oldest backup on. */
+/** Returns the contiguous ranges of changes that continue a backup, each starting at the revision of its oldest backup. */
 export function continuedRows(bases: readonly Base[], segments: readonly RevisionRange[]): RevisionRange[] {
   return coverage(segments).flatMap(({ first, last }) => {
     const from = bases.map(({ revision }) => revision).filter((revision) => revision + 1n >= first && revision < last);
@@ -46,12 +46,12 @@ export function continuedRows(bases: readonly Base[], segments: readonly Revisio
   });
 }
 
-/** All revisions that can be restored, from backups alone or with changes. Revisions between two ranges are lost. */
+/** Returns all revisions that can be restored, from backups alone or with the change log. Revisions between two ranges are lost. */
 export function restorableRanges(bases: readonly Base[], segments: readonly RevisionRange[]): RevisionRange[] {
   return coverage([...continuedRows(bases, segments), ...bases.map(({ first, revision }) => ({ first, last: revision }))]);
 }
 
-/** The nearest revisions that can be restored: one up to `revision`, and one after it. */
+/** Returns the nearest revisions that can be restored: one at or before `revision`, and one after it. */
 export function nearest(
   ranges: readonly RevisionRange[],
   revision: bigint,
@@ -65,11 +65,11 @@ export function nearest(
 export interface PlacedTime {
   /** The last revision that certainly existed, and when it was first seen. */
   readonly before: TimeMark;
-  /** The next one that was seen. Revisions between both may have existed already. */
+  /** The next revision that was seen. Revisions between the two may already have existed. */
   readonly after: TimeMark | undefined;
 }
 
-/** Undefined if all marks are later. */
+/** Finds the time marks around a time. Returns undefined if all marks are later. */
 export function placeTime(marks: readonly TimeMark[], timeMs: number): PlacedTime | undefined {
   let before: TimeMark | undefined;
   for (const mark of marks) if (mark.timeMs <= timeMs && (before === undefined || isBetter(mark, before))) before = mark;
@@ -80,15 +80,15 @@ export function placeTime(marks: readonly TimeMark[], timeMs: number): PlacedTim
   return { before, after };
 }
 
-/** A later mark of the same revision says nothing new: a recorder ends its files with one. */
+/** A later mark of the same revision adds nothing: the recorder writes one when it closes a file. */
 function isBetter(mark: TimeMark, than: TimeMark): boolean {
   return mark.revision > than.revision || (mark.revision === than.revision && mark.timeMs < than.timeMs);
 }
 
 /**
- * Finds the last item that begins at or before something, with few questions if the guess is good:
- * each question can cost a request to a store.
- * @param begins true for the first items, and false from one item on
+ * Finds the last item that starts at or before a target. It needs few probes if the guess is good, which matters
+ * because each probe can cost a store request.
+ * @param begins true for the first items, and false from some item on
  * @returns -1 if there is none
  */
 export async function searchFrom(guess: number, count: number, begins: (index: number) => Promise<boolean>): Promise<number> {

@@ -1,4 +1,4 @@
-/** The recorded changes of a cluster, for commands and jobs that look at its backups. */
+/** Lists the change log of a cluster, for commands and jobs that inspect its backups. */
 import type { Catalog } from '../catalog/types.ts';
 import type { Config } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
@@ -9,20 +9,20 @@ import { readStoredChanges, type StoredChanges, type StoredSegment } from './sto
 
 export interface ClusterChanges extends KeptChanges<StoredSegment>, StoredChanges {}
 
-/** Stores that could not be listed before are not asked again. */
+/** Stores that could not be listed before are not queried again. */
 type Listed = Pick<Catalog, 'cluster' | 'unreachable'>;
 
 type Tools = Pick<JobContext, 'config' | 'logger' | 'signal'>;
 
-/** Stores whose changes are unknown, and may need any backup. Without `keepMs`, they probably have none. */
+/** Returns the stores whose change log is unknown and may depend on any backup. Without `keepMs`, they probably have none. */
 export function unlistedChanges(changes: ClusterChanges | undefined): ClusterChanges['unreachable'] {
   return changes?.keepMs === undefined ? [] : changes.unreachable;
 }
 
 /**
- * Of a cluster that is not in the configuration, it is unknown whether a daemon records changes, so the stores tell.
- * @param stores open ones, with the backups of the cluster
- * @returns undefined if the configuration has the cluster, and records none
+ * For a cluster that is not configured, only the stores show whether a daemon records a change log.
+ * @param stores the open stores that hold the backups of the cluster
+ * @returns undefined if the cluster is configured without a change log
  */
 export async function changesOfCluster(
   stores: readonly Store[],
@@ -39,7 +39,7 @@ export async function changesOfCluster(
   });
 }
 
-/** Also opens the stores that only have changes, unless the command was told to use certain stores. */
+/** Also opens the stores that hold only the change log, unless the command is restricted to certain stores. */
 export async function withChangesStores<Result>(
   stores: readonly Store[],
   cluster: string,

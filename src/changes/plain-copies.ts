@@ -1,19 +1,19 @@
 /**
- * A daemon that encrypts cannot read its own segments. So it keeps the tapes of the last hours in the
- * folder `joining`, until their segments are joined.
+ * A daemon that encrypts cannot read its own segments. It therefore keeps the local segments of the last hours as
+ * plaintext in the `joining` directory until they are joined.
  */
 import { mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { encodeEnd, encodeHeader, readEntries, readPrefix, type SegmentEntry } from './frames.ts';
 
 export const JOINING = 'joining';
-/** By then, their segments are joined on all stores. */
+/** By this age, the segments have been joined in all stores. */
 const LONGEST_MS = 14 * 60 * 60_000;
 const MOST_BYTES = 2 ** 30;
 
 /**
- * Moves a tape whose segment is sealed.
- * @param folder that of the recorder
+ * Moves a local segment here after it has been compressed and encrypted.
+ * @param folder the recorder's directory
  */
 export async function keepPlainCopy(folder: string, tape: string, segmentKey: string): Promise<void> {
   const copies = join(folder, JOINING);
@@ -21,7 +21,7 @@ export async function keepPlainCopy(folder: string, tape: string, segmentKey: st
   await rename(tape, pathOf(folder, segmentKey));
 }
 
-/** Removes copies that are too old, or too many: then their segments stay as they are. */
+/** Removes copies that exceed the age or size limit. Their segments then stay unjoined. */
 export async function trimPlainCopies(folder: string, nowMs: number): Promise<void> {
   const copies = join(folder, JOINING);
   const files: { readonly path: string; readonly bytes: number; readonly modifiedMs: number }[] = [];
@@ -37,7 +37,7 @@ export async function trimPlainCopies(folder: string, nowMs: number): Promise<vo
   }
 }
 
-/** Undefined if there is no copy. */
+/** Returns undefined if there is no copy. */
 export async function readPlainCopy(folder: string, segmentKey: string): Promise<AsyncGenerator<SegmentEntry> | undefined> {
   const bytes = await readFile(pathOf(folder, segmentKey)).catch(() => undefined);
   const whole = bytes && readPrefix(bytes);

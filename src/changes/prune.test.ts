@@ -48,8 +48,8 @@ const steady = (days: number): Seeded[] =>
 const hourly = (from: number, to: number) =>
   Array.from({ length: to - from }, (_, index) => segment(from + index + 1, 101 + (from + index) * 10, 110 + (from + index) * 10));
 
-describe('the window of recovery', () => {
-  test('begins with the oldest backup that has changes, and ends with the last change', () => {
+describe('the recovery window', () => {
+  test('starts with the oldest backup that has changes, and ends with the last change', () => {
     const window = recoveryWindow(catalogWith(steady(3)), hourly(24, 70))!;
     expect(window).toEqual({
       first: { lineage: LINEAGE_ONE, revision: 340n, timeMs: START + 24 * HOUR },
@@ -58,7 +58,7 @@ describe('the window of recovery', () => {
     });
   });
 
-  test('names a gap with the moments on both sides', () => {
+  test('reports a gap with the points in time on both sides', () => {
     const backups = steady(2).filter(({ hour }) => hour !== 12);
     const window = recoveryWindow(catalogWith(backups), [...hourly(0, 10), ...hourly(14, 48)])!;
     expect(window.gaps).toEqual([
@@ -75,14 +75,14 @@ describe('the window of recovery', () => {
     expect(recoveryWindow(catalogWith(backups), [...hourly(0, 13), ...hourly(18, 47)])!.gaps).toEqual([]);
   });
 
-  test('goes on after a restore of the cluster', () => {
+  test('continues after a restore of the cluster', () => {
     const catalog = catalogWith([...steady(1), { hour: 30, revision: 50, lineage: LINEAGE_TWO }]);
     const window = recoveryWindow(catalog, [...hourly(0, 24), segment(31, 51, 60, LINEAGE_TWO)])!;
     expect(window.last).toMatchObject({ lineage: LINEAGE_TWO, revision: 60n });
     expect(window.gaps).toMatchObject([{ after: { revision: 340n }, before: { revision: 50n }, reason: 'other-history' }]);
   });
 
-  test('ends with the backup that begins a new recording, but not with backups after the recording has ended', () => {
+  test('ends with the backup that starts a new recording, but not with backups taken after recording has stopped', () => {
     const ended = (days: number) => recoveryWindow(catalogWith(steady(days)), hourly(0, 17))!.last.revision;
     expect(ended(1)).toBe(280n);
     expect(ended(2)).toBe(270n);
@@ -93,7 +93,7 @@ describe('the window of recovery', () => {
   });
 });
 
-describe('retention with changes', () => {
+describe('retention with a change log', () => {
   const keepMs = 24 * HOUR;
 
   test('keeps the last backup before the window, and removes the changes before that backup', () => {
@@ -110,7 +110,7 @@ describe('retention with changes', () => {
     expect(obsoleteSegments(catalog, ['a'], { segments: hourly(0, 200), keepMs }, START + 200 * HOUR)).toEqual([]);
   });
 
-  test('removes changes that lead from no backup, once they are a day old', () => {
+  test('removes changes that continue no backup once they are a day old', () => {
     const catalog = catalogWith([
       { hour: 0, revision: 100 },
       { hour: 20, revision: 300 },
@@ -130,7 +130,7 @@ describe('retention with changes', () => {
     expect(obsoleteSegments(catalog, ['a'], changes, START + 5000 * HOUR)).toEqual([]);
   });
 
-  test('old changes go, although the rules keep only the backups of the last day', () => {
+  test('removes old changes although the rules keep only the backups of the last day', () => {
     const longMs = 7 * 24 * HOUR;
     const rules = { keepHourly: 0, keepDaily: 0, keepWeekly: 0, keepMonthly: 0, keepYearly: 0, keepWithinMs: 0 };
     const policy = { ...rules, keepLast: 4, timeZone: 'UTC', maxRemovals: 100 };
@@ -151,11 +151,11 @@ describe('retention with changes', () => {
       for (let ago = 0; ago <= Math.min(hour, 7 * 24); ago += 5)
         expect(canRestore(left.backups, segments, BigInt(100 + (hour - ago) * 10)), `${ago} hours before hour ${hour}`).toBe(true);
     }
-    // At most half of the window more.
+    // At most half a window more is kept.
     expect(segments[0]!.storedMs).toBeGreaterThan(START + (40 - 11) * 24 * HOUR);
   });
 
-  test('a segment that was stored by a clock that was behind does not end the window', () => {
+  test('a segment stored with a slow clock does not end the window', () => {
     const catalog = catalogWith(steady(10));
     const segments = hourly(0, 220);
     const nowMs = START + 230 * HOUR;
@@ -169,7 +169,7 @@ describe('retention with changes', () => {
     );
   });
 
-  test('property: a moment of the window that could be restored still can be, whatever else goes', () => {
+  test('property: a restorable point in the window stays restorable, whatever else is removed', () => {
     for (let seed = 1; seed <= 60; seed += 1) {
       const random = seeded(seed);
       const { catalog, segments, nowMs } = randomWorld(random);
@@ -193,7 +193,7 @@ describe('retention with changes', () => {
 
 type Listed = ReturnType<typeof segment>;
 
-/** By definition, without the code under test. */
+/** Follows the definition, without using the code under test. */
 function canRestore(backups: readonly Backup[], segments: readonly Listed[], revision: bigint): boolean {
   return backups.some(({ manifest }) => {
     const last = BigInt(manifest.revision);
@@ -218,7 +218,7 @@ function randomWorld({ below }: Random) {
   return { catalog: catalogWith(backups), segments, nowMs: START + (hours + 6) * HOUR };
 }
 
-test('a forged name with a high revision does not end the window of the others', () => {
+test('a forged name with a high revision does not end the window of the other segments', () => {
   const catalog = catalogWith(steady(10));
   const changes = { segments: hourly(0, 220), keepMs: 72 * HOUR };
   const forged = { ...changes, segments: [...changes.segments, segment(1, 9_000_000, 9_000_001)] };

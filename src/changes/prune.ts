@@ -1,6 +1,6 @@
 /**
- * What retention does for recorded changes: backups stay as long as a moment of the window needs them,
- * and changes go when no such moment does.
+ * Retention for the change log. A backup is kept as long as a point in the recovery window needs it, and segments are
+ * removed when no such point does.
  */
 import { type Catalog, isImported } from '../catalog/types.ts';
 import { type Base, neededBases } from '../retention/needed.ts';
@@ -12,18 +12,18 @@ type ListedSegment = Pick<Segment, 'key' | 'lineage' | 'first' | 'last' | 'store
 
 export interface KeptChanges<S extends ListedSegment = ListedSegment> {
   readonly segments: readonly S[];
-  /** How far back any moment can be restored; undefined: as far as there are changes. */
+  /** How far back point-in-time recovery reaches. Undefined: as far as the change log goes. */
   readonly keepMs: number | undefined;
 }
 
-/** Clocks of stores and machines differ. */
+/** Allows for clock skew between stores and hosts. */
 const TOLERANCE_MS = 10 * 60_000;
-/** A missing segment may still wait in the folder of the daemon that recorded it. */
+/** A missing segment may still be waiting in the directory of the daemon that recorded it. */
 const LATE_MS = 24 * 60 * 60_000;
 
 /**
- * Backups on this store without which a moment of the window would be lost, with the reason.
- * @param isLasting also those that later windows need: without them, old changes could never go
+ * Returns the backups in this store that a point in the recovery window depends on, each with the reason.
+ * @param isLasting also return the backups that later windows need: without them, old changes could never be removed
  */
 export function neededBackups(
   catalog: Catalog,
@@ -46,8 +46,8 @@ export function neededBackups(
 }
 
 /**
- * The segments that no moment of the window needs. A newer verified backup of the same history must
- * exist, unless retention has given up that history.
+ * Returns the segments that no point in the recovery window needs. A newer verified backup of the same history must
+ * exist, unless retention has abandoned that history.
  */
 export function obsoleteSegments<S extends ListedSegment>(
   catalog: Catalog,
@@ -75,7 +75,7 @@ export function obsoleteSegments<S extends ListedSegment>(
       const row = rows.find(({ first, last }) => first <= segment.first && segment.last <= last)!;
       const isUsed = needed.some(({ revision }) => revision >= row.first - 1n && revision < segment.last);
       if (isUsed) return false;
-      // Before the window, or before the first backup that the following changes need.
+      // The segment lies before the window, or before the first backup that the following changes need.
       if (since !== undefined && segment.last > since)
         return (
           segment.storedMs < nowMs - LATE_MS && !bases.some(({ first, revision }) => first <= segment.last && segment.first <= revision)
@@ -96,9 +96,9 @@ function basesOn({ backups }: Catalog, store: string, lineage: string): Base[] {
 }
 
 /**
- * The revision of this history when the window begins; 0n if all of it is younger. Undefined if another
- * history had followed by then. Only backups tell it: their times are compared with each other, but the time of a
- * segment may be that of a wrong clock, and its name may be forged.
+ * Returns the revision of this history at the start of the window: 0n if the whole history is newer, undefined if
+ * another history had replaced it by then. Only backups are used, because their times are checked against each other.
+ * The time of a segment may come from a wrong clock, and its name may be forged.
  */
 function windowStart(
   catalog: Catalog,
@@ -119,16 +119,16 @@ function windowStart(
   return revisionClock(own, []).at(startMs) ?? 0n;
 }
 
-/** When the window begins. */
+/** Returns the time at which the window starts. */
 function startOf({ backups }: Catalog, segments: readonly ListedSegment[], keepMs: number, nowMs: number): number {
   const times = backups.flatMap(({ asOfMs, doubt }) => (doubt === undefined ? [asOfMs] : []));
   return periodStart(nowMs, keepMs, [...times, ...segments.map(({ storedMs }) => storedMs)]);
 }
 
-/** No backup of this history is left, or a person has released it. */
+/** Whether no backup of this history is left, or an operator has released it. */
 function isGivenUp({ generations, oddities }: Catalog, lineage: string): boolean {
   const generation = generations.find((each) => each.lineage === lineage);
-  // Its backups may be there, but written by a newer version, or not signed yet.
+  // Its backups may exist, but be written by a newer version or not be signed yet.
   const isUnsure = oddities.some(({ kind }) => kind === 'newer-schema' || kind === 'unreadable-manifest' || kind === 'not-signed');
   return generation === undefined ? !isUnsure : generation.released;
 }

@@ -1,4 +1,4 @@
-/** Reads stored segments. If a copy is damaged or cannot be read, the next store is asked. */
+/** Reads stored segments. If a copy is damaged or unreadable, the next store is tried. */
 import { createSweeper } from '../archive/free-memory.ts';
 import { decodeStream } from '../archive/decode.ts';
 import type { Trust } from '../catalog/types.ts';
@@ -16,20 +16,20 @@ export interface ReadSegmentOptions {
   readonly signal: AbortSignal;
   /** Undefined: signatures are not checked. */
   readonly trust?: Trust | undefined;
-  /** Gets a sentence for the user about a copy that could not be read. */
+  /** Called with a message for the user about a copy that could not be read. */
   readonly note?: ((sentence: string) => void) | undefined;
 }
 
 /**
- * The entries of segments, one after the other. After a failure, the next copy begins anew, so
- * entries can come twice.
+ * Reads the entries of the segments in order. After a failure, the next copy is read from its start, so entries can
+ * appear twice.
  * @throws WardenError `key-missing`; `changes-damaged` if no copy of a segment is readable
  */
 export function readSegments(segments: readonly StoredSegment[], options: ReadSegmentOptions): AsyncGenerator<SegmentEntry> {
   return readCopies(segments, options, (blocks, name) => readEntries(swept(blocks), name));
 }
 
-/** As {@link readSegments}, but whole blocks, whose memory is freed after use. This is much faster. */
+/** Like {@link readSegments}, but yields whole blocks and frees their memory after use. This is much faster. */
 export function readSegmentBlocks(segments: readonly StoredSegment[], options: ReadSegmentOptions): AsyncGenerator<Buffer> {
   return readCopies(segments, options, (blocks, name) => wholeEntries(freed(blocks), name));
 }
@@ -77,11 +77,11 @@ export async function areTrusted(segments: readonly StoredSegment[], options: Re
   return true;
 }
 
-/** By store and key. A command reads some segments several times. */
+/** Caches digests by store and object key, because a command reads some segments several times. */
 const digests = new WeakMap<Trust, Map<string, string>>();
 
 /**
- * Changes must be checked before the first one is used, because the signature comes last.
+ * A segment must be verified before its first change is used, because the signature comes last.
  * @throws WardenError `not-signed`
  */
 async function trustedDigest(store: Store, segment: StoredSegment, trust: Trust, options: ReadSegmentOptions): Promise<string> {
@@ -90,14 +90,14 @@ async function trustedDigest(store: Store, segment: StoredSegment, trust: Trust,
   const name = `${store.name}/${segment.key}`;
   const digest = known.get(name) ?? (await signedDigest(store, segment, trust.keys, options));
   if (digest === undefined)
-    throw new WardenError('not-signed', `no key in signing.trusted has signed ${segment.key} on ${store.name}`, {
-      hint: `use a moment before revision ${segment.first}, or a backup; if these changes are yours, name the backup and add --accept-unsigned`,
+    throw new WardenError('not-signed', `${segment.key} on ${store.name} is not signed by any key in signing.trusted`, {
+      hint: `use a point in time before revision ${segment.first}, or a backup; if you trust these changes, specify the backup and add --accept-unsigned`,
     });
   known.set(name, digest);
   return digest;
 }
 
-/** Readers copy parts of the entries, which lie outside V8's heap too. */
+/** Readers copy parts of the entries, and those copies are outside the V8 heap too. */
 async function* swept(blocks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   const sweep = createSweeper();
   for await (const block of blocks) {
@@ -117,14 +117,14 @@ async function* freed(blocks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   }
 }
 
-/** The time marks of a segment. */
+/** Reads the time marks of a segment. */
 export async function readMarks(segment: StoredSegment, options: ReadSegmentOptions): Promise<TimeMark[]> {
   const marks: TimeMark[] = [];
   for await (const entry of readSegments([segment], options)) if (entry.kind === 'time') marks.push(entry);
   return marks;
 }
 
-/** Reads only the beginning of a segment. */
+/** Reads only the start of a segment. */
 export async function readFirstMark(segment: StoredSegment, options: ReadSegmentOptions): Promise<TimeMark | undefined> {
   for await (const entry of readSegments([segment], options)) if (entry.kind === 'time') return entry;
   return undefined;
@@ -134,7 +134,7 @@ function copiesOf({ stores: names }: StoredSegment, { stores }: ReadSegmentOptio
   return stores.filter(({ name }) => names.includes(name));
 }
 
-/** All copies are encrypted for the same recipients, so another one needs the same key. */
+/** Rethrows errors that another copy cannot fix. All copies are encrypted for the same recipients, so they need the same key. */
 function nextCopy(thrown: unknown, signal: AbortSignal): Error {
   signal.throwIfAborted();
   const error = asError(thrown);
@@ -144,8 +144,8 @@ function nextCopy(thrown: unknown, signal: AbortSignal): Error {
 
 function unreadable({ key, first, last }: StoredSegment, cause: Error): WardenError {
   if (cause instanceof WardenError && cause.code === 'not-signed') return cause;
-  return new WardenError('changes-damaged', `no copy of ${key} can be read, which holds revisions ${first} to ${last}: ${cause.message}`, {
-    hint: `the nearest moment before it is revision ${first - 1n}: use --revision ${first - 1n}`,
+  return new WardenError('changes-damaged', `cannot read any copy of ${key}, which holds revisions ${first} to ${last}: ${cause.message}`, {
+    hint: `the nearest earlier point in time is revision ${first - 1n}: use --revision ${first - 1n}`,
     cause,
   });
 }

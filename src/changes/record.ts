@@ -1,6 +1,6 @@
 /**
- * Records all changes of a cluster until it is stopped, or until the row of revisions breaks. Changes go
- * to a local file at once, and every few seconds from there to the stores.
+ * Records all changes of a cluster until it is stopped or the revisions stop being contiguous. Changes are written to a
+ * local file immediately, and uploaded to the stores every few seconds.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../errors.ts';
@@ -21,15 +21,15 @@ import { Uploads } from './uploads.ts';
 
 export interface RecordRequest extends Omit<TapesSetting, 'cluster' | 'uploads' | 'leases' | 'syncedMs' | 'earlier'> {
   readonly access: ClusterAccess;
-  /** Figures of raft that the same history had before. They never go back. */
+  /** The raft term and index last seen in this history. They never decrease. */
   readonly raft?: RaftFigures | undefined;
-  /** Fingerprints of the last changes up to `last`: the recording goes on only if the cluster still has them. */
+  /** Fingerprints of the last changes up to `last`. Recording resumes only if the cluster still has these changes. */
   readonly records?: readonly string[] | undefined;
   readonly stores: readonly Store[];
   readonly recipients: readonly string[];
-  /** Default: new ones, which continue what the folder holds. */
+  /** Default: a new upload queue, which picks up what the directory holds. */
   readonly uploads?: Uploads;
-  /** Ends the recording in good order. */
+  /** Stops recording gracefully. */
   readonly stop: AbortSignal;
 }
 
@@ -38,14 +38,14 @@ export interface RaftFigures {
   readonly index: bigint;
 }
 
-/** How often a quiet watch must show that it works. */
+/** How often an idle watch must show that it is alive. */
 const ASK_EVERY_MS = 5_000;
 const RETRY_MS = 500;
 const LONGEST_RETRY_MS = 10_000;
 /** After a crash of all members, the newest entries may be counted again. */
 const INDEX_TOLERANCE = 100n;
 
-/** @returns why the row of revisions broke; undefined after `stop` */
+/** @returns why the contiguous range of revisions ended; undefined after `stop` */
 export async function record(request: RecordRequest): Promise<Break | undefined> {
   const uploads = request.uploads ?? new Uploads({ ...request, cluster: request.access.name, signal: request.limit });
   if (request.uploads === undefined) await uploads.recover();
@@ -61,9 +61,9 @@ export class Recorder {
   #client: MemberClient | undefined;
   #broken: Break | undefined;
   #raft: RaftFigures;
-  /** After the last revision that was lost on the way, to ask once more for it. */
+  /** The revision after which events were last lost. They are requested once more. */
   #jumpedAfter: bigint | undefined;
-  /** Its data differs from what was recorded, so another member is asked. */
+  /** The endpoint of a member whose data differs from the change log. Another member is tried instead. */
   #differing: string | undefined;
   #syncedMs: number | undefined;
   #failure: Error | undefined;
@@ -84,7 +84,7 @@ export class Recorder {
     });
   }
 
-  /** When the recorder last had all changes. */
+  /** When the recorder was last caught up. */
   get syncedMs(): number | undefined {
     return this.#syncedMs;
   }
@@ -98,12 +98,12 @@ export class Recorder {
     return this.#tail.records;
   }
 
-  /** Why no member sends changes now. */
+  /** Why no member is sending changes. */
   get failure(): Error | undefined {
     return this.#failure;
   }
 
-  /** @throws WardenError `disk-full`, `disk-failed`: begin again from what the folder has */
+  /** @throws WardenError `disk-full`, `disk-failed`: restart from the contents of the directory */
   async run(): Promise<Break | undefined> {
     const { stop } = this.#request;
     const done = new AbortController();
@@ -126,7 +126,7 @@ export class Recorder {
     return this.#broken;
   }
 
-  /** Through one member, until its stream ends. */
+  /** Watches one member until its stream ends. */
   async #watchOnce(): Promise<void> {
     const { access, logger, stop } = this.#request;
     let endpoint: string | undefined;
@@ -150,8 +150,8 @@ export class Recorder {
       });
     } catch (error) {
       if (stop.aborted) return;
-      // Another member may be there, and the revisions after the last complete one are still in etcd's history.
-      logger.debug({ endpoint, error: asError(error) }, 'the watch ended; it goes on from the last revision');
+      // Another member may be available, and the revisions after the last complete one are still in etcd's history.
+      logger.debug({ endpoint, error: asError(error) }, 'the watch ended; resuming from the last revision');
       this.#failure = asError(error);
     }
   }
@@ -164,13 +164,13 @@ export class Recorder {
     return false;
   }
 
-  /** Must not throw: the watch would take that for a failure of the member. */
+  /** Must not throw, because the watch would treat that as a member failure. */
   #take(answer: WatchAnswer): Promise<void> | 'stop' | undefined {
     const { entries, records, last, leases, broken, again } = this.#chain.take(answer);
     if (broken !== undefined) return this.#break(broken, answer);
     if (again === true) return 'stop';
     if (answer.canceled) {
-      this.#failure = new WardenError('etcd-failed', `the member ended the watch: ${answer.cancelReason || 'without a reason'}`);
+      this.#failure = new WardenError('etcd-failed', `the member canceled the watch: ${answer.cancelReason || 'no reason given'}`);
       return 'stop';
     }
     const full = records === 0 ? undefined : this.spool.take(entries, leases, last);
@@ -187,12 +187,12 @@ export class Recorder {
 
   #break(broken: Break, { clusterId }: WatchAnswer): 'stop' {
     const { reason, last, differs = false } = broken;
-    // One member alone may have damaged data.
+    // The data may be damaged on this member only.
     const isFirstToDiffer = differs && this.#differing === undefined;
     if (isFirstToDiffer) this.#differing = this.#client?.endpoint;
-    // A lagging member also has a lower revision. The next look decides.
+    // A lagging member also has a lower revision. The next probe decides.
     const isDoubtful = isFirstToDiffer || (reason === 'other-history' && !differs && hex(clusterId) === this.#request.clusterId);
-    // Some releases of etcd lose events on the way, but still have them in their history.
+    // Some etcd releases drop watch events, but still have them in their history.
     const isFirstJump = reason === 'jump' && this.#jumpedAfter !== last;
     if (reason === 'jump') this.#jumpedAfter = last;
     if (!isDoubtful && !isFirstJump) this.#broken = broken;
@@ -200,7 +200,7 @@ export class Recorder {
   }
 
   async #ask(id: bigint): ReturnType<MemberClient['leaseTtl']> {
-    if (this.#client === undefined) throw new WardenError('unreachable', 'no member is known');
+    if (this.#client === undefined) throw new WardenError('unreachable', 'not connected to any member');
     return this.#client.leaseTtl(id, this.#request.limit);
   }
 }

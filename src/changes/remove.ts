@@ -1,12 +1,12 @@
-/** Removes recorded changes from the stores, the oldest first. */
+/** Removes change log segments from the stores, oldest first. */
 import { asError } from '../errors.ts';
 import type { CallOptions, Store } from '../store/types.ts';
 import type { StoredSegment } from './stored.ts';
 
-/** What happened to the changes on one store that no moment of the window needs. */
+/** The outcome, for one store, of removing the segments that the recovery window no longer needs. */
 export interface ChangesLine {
   readonly store: string;
-  /** `locked`: the store refuses the removal for now. */
+  /** `locked`: the store denies the removal for now. */
   readonly outcome: 'would-remove' | 'removed' | 'locked' | 'failed';
   /** Objects that were removed, or would be. */
   readonly segments: number;
@@ -14,7 +14,7 @@ export interface ChangesLine {
   readonly detail?: string;
 }
 
-/** After a change of the window there can be very many. The next run continues. */
+/** Shortening the window can make very many segments obsolete. The next run removes the rest. */
 const MOST_AT_ONCE = 10_000;
 const CALLS = 4;
 
@@ -38,7 +38,7 @@ async function removeFrom(store: Store, segments: readonly StoredSegment[], sign
   let stopped: Pick<ChangesLine, 'outcome' | 'detail'> | undefined;
   async function work(): Promise<void> {
     for (const segment of waiting) {
-      // Locks end in the order in which objects were stored, so the next ones are locked too.
+      // Locks expire in the order in which objects were stored, so the following objects are locked too.
       if (stopped !== undefined) return;
       try {
         const result = await store.delete(segment.key, { signal });

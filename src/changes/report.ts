@@ -1,7 +1,10 @@
-/** What the job `record` tells the daemon, as plain JSON. Revisions are decimal text, times are ms since 1970. */
+/**
+ * The status that the `record` job reports to the daemon, as plain JSON. Revisions are decimal strings, and times are
+ * milliseconds since the epoch.
+ */
 import type { Break } from './chain.ts';
 
-/** Why a full backup is needed. These are labels of metrics, so they stay. */
+/** Reasons why a full backup is needed. They are metric labels, so they must not change. */
 export const BREAKS = ['jump', 'compacted', 'other-history', 'no-backup', 'users-changed', 'folder-full'] as const satisfies readonly (
   | Break['reason']
   | 'no-backup'
@@ -11,18 +14,18 @@ export const BREAKS = ['jump', 'compacted', 'other-history', 'no-backup', 'users
 export type BreakReason = (typeof BREAKS)[number];
 
 export interface RecordingReport {
-  /** The last recorded one. */
+  /** The last recorded revision. */
   readonly revision: string;
   /** All changes up to this time are recorded. */
   readonly recordedMs: number | undefined;
   /** All changes up to this time are in a store. */
   readonly storedMs: number | undefined;
-  /** Bytes that wait in the local folder. */
+  /** Bytes waiting in the local directory. */
   readonly waitingBytes: number;
   /** Why a full backup is needed now. */
   readonly need: { readonly reason: BreakReason; readonly sinceMs: number } | undefined;
-  /** The last break of this job, and how many there were. */
+  /** The reason for this job's last break, and the number of breaks. */
   readonly broken: { readonly reason: BreakReason; readonly count: number } | undefined;
-  /** Why changes are late. */
+  /** Why recording or uploading is delayed. */
   readonly problem: string | undefined;
 }

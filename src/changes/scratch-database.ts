@@ -1,6 +1,6 @@
 /**
- * A database in a scratch file. It is written in one pass, whose last step are the two meta pages at
- * the beginning, so these stay in memory.
+ * A database in a scratch file. It is written in one pass, but the two meta pages at its start are written last, so
+ * they stay in memory.
  */
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import type { PageSink } from '../boltdb/write/sink.ts';
@@ -15,14 +15,14 @@ export interface ScratchDatabase extends PageSink {
 
 export async function createScratchDatabase(scratch: Scratch): Promise<ScratchDatabase> {
   const file = await scratch.create();
-  /** The offset of the first page that is no meta page. */
+  /** The offset of the first page after the meta pages. */
   let start: number | undefined;
   let metas: Buffer = Buffer.alloc(0);
   return {
     write(offset, bytes) {
       if (start === undefined) metas = Buffer.alloc((start = offset));
       if (offset < start) return void bytes.copy(metas, offset);
-      if (offset !== start + file.size) throw damaged('the scratch file', `a page was written at ${offset}, out of order`);
+      if (offset !== start + file.size) throw damaged('the scratch file', `a page was written out of order at offset ${offset}`);
       return file.append(bytes);
     },
     access: (size) => ({

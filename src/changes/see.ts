@@ -1,4 +1,4 @@
-/** What a recorder must know about the cluster and its backups before it begins. */
+/** Reads what a recorder must know about the cluster and its backups before it starts. */
 import { detectGeneration, type DetectedGeneration, type SeenCluster } from '../catalog/generations.ts';
 import { catalogCache, ownCatalog, PATIENCE_MS } from '../catalog/load.ts';
 import type { Config } from '../config/types.ts';
@@ -13,11 +13,11 @@ import type { Logger } from '../telemetry/logger.ts';
 import type { NewestBackup } from './start.ts';
 
 /**
- * Asks one member, after a linearizable read: a lagging member would look like a history that moved
- * back. The read also renews a login that has expired, which a watch cannot do.
- * @param avoid the endpoint of a member that is asked only if no other one answers
- * @param work gets a client of a follower if there is one, because the leader has more to do
- * @throws WardenError `unreachable`, `no-quorum`...
+ * Queries one member after a linearizable read, because a lagging member would look like a rollback. The read also
+ * renews an expired auth token, which a watch cannot do. The client is that of a follower if possible, because the
+ * leader is busier.
+ * @param avoid the endpoint of a member that is used only if no other member responds
+ * @throws WardenError `unreachable`, `no-quorum` and others
  */
 export async function seeCluster(
   access: ClusterAccess,
@@ -26,7 +26,7 @@ export async function seeCluster(
   const view = await lookAtCluster(access, { signal, logger });
   const members = chooseMembers(view, 'follower');
   const best = members.find(({ status }) => status.endpoint !== avoid) ?? members[0];
-  if (best === undefined) throw new WardenError('unreachable', `no member of ${view.cluster} answers`);
+  if (best === undefined) throw new WardenError('unreachable', `no member of ${view.cluster} responds`);
   const client = new MemberClient(access, best.status.endpoint);
   try {
     await client.linearizableRead(signal);
@@ -40,9 +40,9 @@ export async function seeCluster(
 }
 
 export interface KnownBackups {
-  /** Undefined: no store answers. */
+  /** Undefined if no store responds. */
   readonly generation: DetectedGeneration['kind'] | undefined;
-  /** The newest usable one of the generation to which the cluster belongs. */
+  /** The newest usable backup of the cluster's current generation. */
   readonly backup: NewestBackup | undefined;
 }
 

@@ -5,7 +5,7 @@ import { chooseSegments, coverage, parseSegmentKey, segmentKey } from './segment
 const LINEAGE = '0123456789abcdef'.replaceAll(/[ilou]/g, '0');
 const random = (length: number): Uint8Array => new Uint8Array(length).fill(7);
 
-test('a name tells the revisions, the history and the encryption of a segment', () => {
+test('the name of a segment encodes its revisions, lineage and encryption', () => {
   const segment = { lineage: LINEAGE, first: 12n, last: 9_000_000_000_000_000n, encrypted: true };
   const key = segmentKey('prod', segment, random);
   expect(parseSegmentKey(key, { bytes: 5, storedMs: 7 })).toEqual({ ...segment, key, bytes: 5, storedMs: 7 });
@@ -25,7 +25,7 @@ test('names sort by their first revision', () => {
 
 const range = (first: number, last: number) => ({ first: BigInt(first), last: BigInt(last) });
 
-test('overlapping and touching segments cover one row, and a missing revision divides it', () => {
+test('overlapping and adjacent segments cover one range, and a missing revision splits it', () => {
   expect(coverage([range(5, 9), range(1, 4), range(3, 7), range(11, 12)])).toEqual([range(1, 9), range(11, 12)]);
 });
 

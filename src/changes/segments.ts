@@ -1,5 +1,5 @@
 /**
- * Segments hold the changes of an unbroken row of revisions. Their names tell the row:
+ * Segments hold the changes of a contiguous range of revisions. Their names encode the range:
  *
  *     <cluster>/changes/<lineage>/<first>-<last>-<random>.zst[.age]
  *
@@ -17,13 +17,13 @@ export interface Segment {
   readonly first: bigint;
   readonly last: bigint;
   readonly encrypted: boolean;
-  /** Of the stored object; 0 if it is not known. */
+  /** The size of the stored object; 0 if unknown. */
   readonly bytes: number;
-  /** When it was stored, by the clock of the store: a little after its last change. */
+  /** When the segment was stored, by the store's clock. This is shortly after its last change. */
   readonly storedMs: number;
 }
 
-/** Both ends belong to it. */
+/** Both ends are inclusive. */
 export interface RevisionRange {
   readonly first: bigint;
   readonly last: bigint;
@@ -44,7 +44,7 @@ export function segmentKey(
   return `${changesPrefix(cluster, lineage)}${range}-${newSuffix(random)}.zst${encrypted ? '.age' : ''}`;
 }
 
-/** Undefined for a foreign name. */
+/** Returns undefined if the key is not that of a segment. */
 export function parseSegmentKey(
   key: string,
   { bytes = 0, storedMs = 0 }: Partial<Pick<Segment, 'bytes' | 'storedMs'>> = {},
@@ -55,7 +55,7 @@ export function parseSegmentKey(
   return { key, lineage, first: BigInt(first), last: BigInt(last), encrypted: age !== undefined, bytes, storedMs };
 }
 
-/** In the order of their first revisions. */
+/** Lists segments in the order of their first revisions. */
 export async function listSegments(
   store: Store,
   cluster: string,
@@ -69,7 +69,7 @@ export async function listSegments(
   return segments;
 }
 
-/** The rows of revisions that segments of one lineage cover together, oldest first. */
+/** Returns the contiguous ranges of revisions that the segments of one lineage cover, oldest first. */
 export function coverage(segments: readonly RevisionRange[]): RevisionRange[] {
   const rows: { first: bigint; last: bigint }[] = [];
   for (const { first, last } of segments.toSorted(byFirst)) {
@@ -80,10 +80,7 @@ export function coverage(segments: readonly RevisionRange[]): RevisionRange[] {
   return rows;
 }
 
-/**
- * The fewest segments that hold all revisions after `from` up to `to`, in order. Undefined if one is
- * missing.
- */
+/** Returns the fewest segments that hold all revisions after `from` up to `to`, in order. Returns undefined if a revision is missing. */
 export function chooseSegments<S extends RevisionRange>(segments: readonly S[], from: bigint, to: bigint): S[] | undefined {
   const sorted = segments.toSorted(byFirst);
   const chosen: S[] = [];

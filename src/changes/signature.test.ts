@@ -57,34 +57,34 @@ async function read(checked = true): Promise<SegmentEntry['kind'][]> {
   return kinds;
 }
 
-describe('recorded changes', () => {
-  test('that a trusted key has signed can be read, and older programs skip the signature', async () => {
+describe('change log segments', () => {
+  test('signed by a trusted key can be read, and older releases skip the signature', async () => {
     await seed(1, 2, ours);
     expect(await read()).toEqual(['header', 'record', 'time', 'record', 'time', 'signature', 'end']);
   });
 
   test.each([
     ['without a signature', async () => seed(1, 2)],
-    ['of a foreign key', async () => seed(1, 2, theirs)],
-    ['of another cluster', async () => seed(1, 2, ours, 'test')],
-    ['under a name that promises more', async () => rename(await seed(1, 2, ours), '2-', '9-')],
-    ['under a name that begins later', async () => rename(await seed(1, 9, ours), '1-', '2-')],
-    ['of another history', async () => rename(await seed(1, 2, ours), LINEAGE_ONE, LINEAGE_TWO)],
+    ['signed by an untrusted key', async () => seed(1, 2, theirs)],
+    ['of a different cluster', async () => seed(1, 2, ours, 'test')],
+    ['whose name claims more revisions', async () => rename(await seed(1, 2, ours), '2-', '9-')],
+    ['whose name claims a later start', async () => rename(await seed(1, 9, ours), '1-', '2-')],
+    ['of a different history', async () => rename(await seed(1, 2, ours), LINEAGE_ONE, LINEAGE_TWO)],
     [
-      'with a changed value',
+      'with a modified value',
       async () => edit(await seed(1, 2, ours), (plain) => Buffer.from(plain.toString('latin1').replace('v', 'w'), 'latin1')),
     ],
     [
       'with a change after the signature',
       async () => edit(await seed(1, 2, ours), (plain) => Buffer.concat([plain.subarray(0, -21), encodeTime(1, 1n), plain.subarray(-21)])),
     ],
-  ])('%s are refused before the first one is used', async (_, prepare) => {
+  ])('%s are refused before the first change is used', async (_, prepare) => {
     await prepare();
     expect(await read(false)).toContain('record');
     await expect(read()).rejects.toMatchObject({ code: 'not-signed' });
   });
 
-  test('that change between two reads are noticed', async () => {
+  test('that are modified between two reads are detected', async () => {
     const key = await seed(1, 2, ours);
     const { body, modified } = store.objects.get(key)!;
     const { stream } = store;
@@ -98,7 +98,7 @@ describe('recorded changes', () => {
   });
 });
 
-describe('joined changes', () => {
+describe('joined segments', () => {
   const join12 = (signer?: Signer) =>
     joinSegments(store, 'prod', { folder, recipients: [], signer, trust, logger: silentLogger, signal, now: new Date(START + 86_400_000) });
 
@@ -109,7 +109,7 @@ describe('joined changes', () => {
     expect(await signedDigest(store, segments[0]!, trust.keys, { signal })).toBeDefined();
   });
 
-  test('never vouch for unsigned ones, and never lose signatures', async () => {
+  test('never vouch for unsigned parts, and never lose signatures', async () => {
     for (let first = 1; first <= 91; first += 10) await seed(first, first + 9, first === 41 ? undefined : ours);
     expect(await join12(ours)).toMatchObject({ written: 0, removed: 0 });
     store.objects.clear();
@@ -117,7 +117,7 @@ describe('joined changes', () => {
     expect(await join12()).toMatchObject({ written: 0, removed: 0 });
   });
 
-  test('are not replaced by a larger unsigned one', async () => {
+  test('are not replaced by a larger unsigned segment', async () => {
     await seed(1, 5, ours);
     await seed(1, 9, theirs);
     expect(await join12(ours)).toMatchObject({ removed: 0 });

@@ -1,7 +1,7 @@
 /**
- * Signs segments, and checks their signatures. The signature is the entry before the last one, and covers
- * all bytes before it: the header with cluster, lineage and first revision, and every change. A segment is an
- * unbroken row of revisions, so none can be removed or moved without notice.
+ * Signs segments and verifies their signatures. The signature is the second to last entry, and covers all bytes before
+ * it: the header (cluster, lineage and first revision) and every change. A segment is a contiguous range of revisions,
+ * so removing or moving a revision is detected.
  */
 import { createHash, type Hash } from 'node:crypto';
 import { decodeStream } from '../archive/decode.ts';
@@ -26,13 +26,13 @@ export class SegmentWriter {
     this.#hash = signer && createHash('sha512');
   }
 
-  /** As `write` of the sealer. */
+  /** Behaves like `write` of the archive writer. */
   write(part: Buffer): void | Promise<void> {
     this.#hash?.update(part);
     return this.#sealer.write(part);
   }
 
-  /** Writes the signature and the last entry. */
+  /** Writes the signature and the end entry. */
   end(last: bigint, records: number): void | Promise<void> {
     const end = encodeEnd(last, records);
     if (this.#signer === undefined) return this.#sealer.write(end);
@@ -41,10 +41,10 @@ export class SegmentWriter {
 }
 
 /**
- * Reads a whole segment.
- * @returns SHA-256 of its plain bytes, so that a second read can be compared; undefined if none of these keys has
- *   signed it under this name
- * @throws WardenError `changes-damaged`, `key-missing`, and errors of the store
+ * Reads a complete segment and verifies its signature.
+ * @returns the SHA-256 of its plaintext, for comparison with a second read; undefined if none of these keys has signed
+ *   it under this name
+ * @throws WardenError `changes-damaged`, `key-missing`, and store errors
  */
 export async function signedDigest(
   store: Store,
@@ -76,14 +76,14 @@ export async function signedDigest(
   const signer = signature === undefined ? undefined : signedBy(signature, signed.digest());
   const isOfName =
     header?.lineage === lineage && header.first === String(first) && revision === last && key.startsWith(`${header.cluster}/`);
-  // After the signature comes only the end.
+  // Only the end entry may follow the signature.
   return signer !== undefined && keys.has(signer) && isOfName && entriesAfter === 1 ? all.digest('hex') : undefined;
 }
 
 /**
  * Compares a second read with the first one.
- * @param digest undefined: there was no first read
- * @throws WardenError `changed-meanwhile`: the changes that were used already may be forged
+ * @param digest undefined if there was no first read
+ * @throws WardenError `changed-meanwhile`: the changes that were already used may be forged
  */
 export async function* unchanged(blocks: AsyncIterable<Buffer>, digest: string | undefined, key: string): AsyncGenerator<Buffer> {
   if (digest === undefined) {
@@ -96,5 +96,7 @@ export async function* unchanged(blocks: AsyncIterable<Buffer>, digest: string |
     yield block;
   }
   if (sha256.digest('hex') !== digest)
-    throw new WardenError('changed-meanwhile', `${key} was changed while it was read`, { hint: 'find out who can write to the store' });
+    throw new WardenError('changed-meanwhile', `${key} was modified while it was being read`, {
+      hint: 'check who has write access to the store',
+    });
 }

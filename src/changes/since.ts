@@ -1,28 +1,28 @@
-/** Reads the recorded changes of a cluster since a time, also if it was restored or replaced meanwhile. */
+/** Reads the change log of a cluster from a given time, even if the cluster has been restored or replaced since. */
 import type { KeyValue } from '../mvcc/key-value.ts';
 import type { Revision } from '../mvcc/revision.ts';
 import { type Dated, datedChanges } from './dated.ts';
 import type { ReadSegmentOptions } from './read.ts';
 import type { StoredSegment } from './stored.ts';
 
-/** Clocks of stores and machines differ. */
+/** Allows for clock skew between stores and hosts. */
 const TOLERANCE_MS = 10 * 60_000;
 
 export interface Gap {
-  /** Revisions. */
+  /** The revisions on both sides of the gap. */
   readonly after: bigint;
   readonly before: bigint;
   readonly reason: 'not-recorded' | 'other-history';
 }
 
 export interface Since {
-  /** Of the cluster, the oldest first. */
+  /** The lineages of the cluster, oldest first. */
   readonly lineages: readonly string[];
   /** Undefined: all changes. */
   readonly sinceMs: number | undefined;
 }
 
-/** @param keep as in `datedChanges`; it also gets some changes before the time */
+/** @param keep as in `datedChanges`; it is also called for some changes before the given time */
 export async function* changesSince<Kept>(
   segments: readonly StoredSegment[],
   { lineages, sinceMs }: Since,
@@ -39,7 +39,7 @@ export async function* changesSince<Kept>(
   }
 }
 
-/** The segments of each history, the oldest history first. A segment is stored after its last change. */
+/** Groups the segments by history, oldest history first. A segment is stored after its last change. */
 function inOrder(segments: readonly StoredSegment[], lineages: readonly string[], sinceMs: number | undefined): StoredSegment[][] {
   const wanted = segments.filter(({ storedMs }) => sinceMs === undefined || storedMs >= sinceMs - TOLERANCE_MS);
   const place = (lineage: string): number => (lineages.includes(lineage) ? lineages.indexOf(lineage) : lineages.length);

@@ -1,4 +1,4 @@
-/** Decides where a recorder begins or goes on, and whether a new backup is needed. Pure. */
+/** Decides where a recorder starts or resumes, and whether a new backup is needed. Pure. */
 import type { DetectedGeneration } from '../catalog/generations.ts';
 import { WardenError } from '../errors.ts';
 import type { Break } from './chain.ts';
@@ -11,7 +11,7 @@ export interface NewestBackup {
   readonly lineage: string;
   readonly revision: bigint;
   readonly timeMs: number;
-  /** Its fingerprints. */
+  /** The fingerprints of the backup. */
   readonly records?: readonly string[];
 }
 
@@ -19,28 +19,28 @@ export interface Known {
   readonly clusterId: string;
   /** The newest revision of the cluster. */
   readonly revision: bigint;
-  /** Undefined: no store answers. */
+  /** Undefined if no store responds. */
   readonly generation: DetectedGeneration['kind'] | undefined;
   readonly backup: NewestBackup | undefined;
-  /** Recorded rows of the backup's lineage, oldest first. */
+  /** The recorded ranges of the backup's lineage, oldest first. */
   readonly rows: readonly RevisionRange[];
   readonly state: RecordingState | undefined;
-  /** Why the last recording of this process ended. */
+  /** Why the last recording of this process stopped. */
   readonly broken: Break | undefined;
   readonly nowMs: number;
 }
 
 export interface Start {
-  /** Undefined: until there is a backup, the changes wait in the folder. */
+  /** Undefined until there is a backup. The changes wait in the local directory until then. */
   readonly lineage: string | undefined;
   /** The revision before the first one to record. */
   readonly last: bigint;
   readonly need: Need | undefined;
-  /** Changes that waited for a backup belong to this lineage. */
+  /** The lineage to assign to the changes that were waiting for a backup. */
   readonly adopt: string | undefined;
 }
 
-/** @throws WardenError `store-unavailable` if only the stores know where to go on */
+/** @throws WardenError `store-unavailable` if only the stores can show where to resume */
 export function chooseStart({ clusterId, revision, generation, backup, rows, state, broken, nowMs }: Known): Start {
   const own = state?.clusterId === clusterId ? state : undefined;
   const current = generation === 'same' ? backup : undefined;
@@ -56,7 +56,7 @@ export function chooseStart({ clusterId, revision, generation, backup, rows, sta
   if (broken?.reason === 'other-history') return begin('other-history', revision);
   if (broken?.reason === 'jump' || broken?.reason === 'compacted') {
     const last = broken.next - 1n;
-    // A backup that was taken meanwhile holds the changes up to its revision.
+    // A backup that was taken in the meantime holds the changes up to its revision.
     if (current !== undefined && current.revision >= last) return { lineage: current.lineage, last, need, adopt };
     return begin(broken.reason, last);
   }
@@ -67,18 +67,18 @@ export function chooseStart({ clusterId, revision, generation, backup, rows, sta
       : { lineage: undefined, last: own.recorded, need: own.need, adopt };
   if (generation === undefined) {
     if (own === undefined)
-      throw new WardenError('store-unavailable', 'no store answers, and only they know which changes are recorded already');
+      throw new WardenError('store-unavailable', 'no store responds, so the recorder cannot determine which changes are already recorded');
     return { lineage: own.lineage, last: own.recorded, need: own.need, adopt };
   }
   if (current === undefined) return begin(generation === 'first' ? 'no-backup' : 'other-history', revision);
   if (broken?.reason === 'folder-full')
     return { lineage: current.lineage, last: stored ?? current.revision, need: { reason: 'folder-full', sinceMs: nowMs, from: 0n }, adopt };
-  // Another daemon may have recorded more meanwhile.
+  // Another daemon may have recorded more in the meantime.
   const last = adopt !== undefined && (stored === undefined || own!.recorded > stored) ? own!.recorded : (stored ?? current.revision);
   return { lineage: current.lineage, last, need, adopt };
 }
 
-/** After these, a backup that began earlier does not help, although it has the revision. */
+/** After these breaks, a backup that started earlier does not help, even if it has the revision. */
 const ONLY_LATER: ReadonlySet<BreakReason> = new Set(['other-history', 'users-changed', 'folder-full']);
 
 export function meets(backup: NewestBackup | undefined, { reason, sinceMs, from }: Need): boolean {

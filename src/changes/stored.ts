@@ -1,16 +1,16 @@
-/** Lists the recorded changes of a cluster on all stores that have some. */
+/** Lists the change log of a cluster across all stores. */
 import { asError } from '../errors.ts';
 import type { Store } from '../store/types.ts';
 import { listSegments, type Segment } from './segments.ts';
 
-/** A segment with the stores that hold it, in the order of the configuration. */
+/** A segment and the stores that hold it, in configuration order. */
 export interface StoredSegment extends Segment {
   readonly stores: readonly string[];
 }
 
 export interface StoredChanges {
   readonly segments: readonly StoredSegment[];
-  /** These may hold more. */
+  /** These stores may hold more segments. */
   readonly unreachable: readonly { readonly store: string; readonly error: Error }[];
 }
 

@@ -1,11 +1,11 @@
 /**
- * Fingerprints of the last changes of a recording. A cluster that went back to an earlier state gives the
- * same revisions to other changes. So a recording goes on only if the cluster still has these.
+ * Fingerprints of the last changes in the change log. After a rollback, a cluster reuses revision numbers for different
+ * changes, so recording resumes only if the cluster still has these changes.
  */
 import { fingerprintOf } from '../catalog/fingerprints.ts';
 import { parseFingerprint } from '../format/fingerprint.ts';
 
-/** The first record of a revision, as in etcd's bucket `key`. */
+/** The first record of a revision, as in etcd's `key` bucket. */
 export interface FirstRecord {
   readonly main: bigint;
   readonly key: Buffer;
@@ -18,11 +18,11 @@ interface Known {
   record: FirstRecord | undefined;
 }
 
-/** Revisions. One alone could be the same by chance, such as a heartbeat without a time. */
+/** Number of revisions to compare. A single one could match by chance, such as a heartbeat without a timestamp. */
 export const TAIL = 8;
-/** A watch asks for so many old revisions at most. */
+/** A watch replays at most this many old revisions. */
 export const REACH = 64n;
-/** Larger records are not kept until someone asks. */
+/** Larger records are fingerprinted immediately instead of being kept in memory until needed. */
 const MOST_KEPT_BYTES = 64 * 1024;
 
 export class Tail {
@@ -42,12 +42,12 @@ export class Tail {
       .slice(-TAIL);
   }
 
-  /** The oldest known revision after this one. */
+  /** Returns the oldest known revision after the given one. */
   firstAfter(revision: bigint): bigint | undefined {
     return this.#known.find(({ main }) => main > revision)?.main;
   }
 
-  /** As in manifests. */
+  /** The fingerprints, in the same format as in manifests. */
   get records(): string[] {
     return this.#known.map((each) => this.#textOf(each));
   }
@@ -62,13 +62,13 @@ export class Tail {
     this.#known = this.#known.slice(-TAIL);
   }
 
-  /** Whether another change is known for the revision of this one. */
+  /** Whether a different change is known for the revision of this record. */
   contradicts(record: FirstRecord): boolean {
     const known = this.#known.find(({ main }) => main === record.main);
     return known !== undefined && this.#textOf(known) !== fingerprintOf(record, this.#salt);
   }
 
-  /** @param records as in manifests */
+  /** @param records fingerprints in the same format as in manifests */
   contradictsAny(records: readonly string[]): boolean {
     return records.some((text) => {
       const { main, sub } = parseFingerprint(text) ?? {};
@@ -77,7 +77,7 @@ export class Tail {
     });
   }
 
-  /** etcd has compacted these. */
+  /** Drops the revisions that etcd has compacted. */
   forget(upTo: bigint): void {
     this.#known = this.#known.filter(({ main }) => main > upTo);
   }

@@ -1,7 +1,7 @@
 /**
- * The file into which changes go at once, before they are in a store. It holds plain entries, and is
- * readable by its owner only. After a crash, everything up to its last time mark is whole: the mark
- * follows the last change of a complete revision.
+ * A local segment is the file to which changes are written immediately, before they are uploaded. It holds plaintext
+ * entries and is readable only by its owner. After a crash, everything up to its last time mark is intact, because a
+ * mark follows the last change of a complete revision.
  */
 import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
@@ -42,8 +42,8 @@ export class Tape {
   }
 
   /**
-   * Takes the entries of complete revisions. They are written while the next ones arrive.
-   * @returns a promise if many bytes wait for the disk: read no further until it resolves
+   * Appends the entries of complete revisions. They are written while the next ones arrive.
+   * @returns a promise as backpressure if many bytes are waiting for the disk: stop reading until it resolves
    * @throws WardenError `disk-full`, `disk-failed`
    */
   append(entries: readonly Buffer[], last: bigint, timeMs: number): Promise<void> | undefined {
@@ -79,7 +79,10 @@ export class Tape {
     return handle;
   }
 
-  /** Resolves when everything is on the disk. @throws WardenError `disk-full`, `disk-failed` */
+  /**
+   * Resolves when everything is on disk.
+   * @throws WardenError `disk-full`, `disk-failed`
+   */
   async close(): Promise<void> {
     await this.#writing;
     try {
@@ -93,6 +96,6 @@ export class Tape {
   }
 }
 
-/** Bytes, and buffers of small changes. */
+/** Backpressure thresholds: in bytes, and in buffers for small changes. */
 const MOST_WAITING = 4 * 2 ** 20;
 const MOST_BUFFERS = 20_000;

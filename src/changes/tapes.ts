@@ -1,6 +1,6 @@
 /**
- * The local side of a recorder: writes changes to a tape, and every few seconds ends the tape and brings
- * it to the stores. While the lineage is not known, closed tapes wait in the folder `pending`.
+ * The spool of a recorder. It writes changes to a local segment, and every few seconds closes that segment and uploads
+ * it. While the lineage is unknown, closed segments wait in the `pending` directory.
  */
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
@@ -17,36 +17,36 @@ import { TAPE, type Uploads } from './uploads.ts';
 
 export interface TapesSetting {
   readonly cluster: string;
-  /** Hex, of the history to record. */
+  /** The cluster ID of the history to record, in hexadecimal. */
   readonly clusterId: string;
-  /** Undefined: not known yet, so the tapes wait in the folder `pending`. */
+  /** Undefined while unknown. Local segments then wait in the `pending` directory. */
   readonly lineage: string | undefined;
-  /** The newest revision that the stores or the folder have already. */
+  /** The newest revision that is already in the stores or the directory. */
   readonly last: bigint;
   readonly folder: string;
   readonly uploads: Uploads;
   readonly leases: Leases;
-  /** A tape ends after this time, or with this many bytes. */
+  /** A local segment is closed after this time, or at this size. */
   readonly everyMs: number;
   readonly sizeBytes: number;
-  /** Longest content of the folder. Default: no limit. */
+  /** The size limit of the directory. Default: no limit. */
   readonly limitBytes?: number;
-  /** Bytes of earlier tapes that wait in `pending`. */
+  /** Bytes of earlier local segments that are waiting in `pending`. */
   readonly heldBytes?: number;
   readonly logger: Logger;
   readonly now: () => Date;
-  /** Until then, what is recorded may still go to the stores. */
+  /** Recorded changes may still be uploaded until this signal aborts. */
   readonly limit: AbortSignal;
-  /** When the recorder last had all changes. */
+  /** When the recorder was last caught up. */
   readonly syncedMs: () => number | undefined;
-  /** Fingerprints of the last changes that were taken. */
+  /** Fingerprints of the last changes that were appended. */
   readonly earlier: () => readonly string[];
 }
 
-/** Of tapes whose lineage is not known yet. */
+/** The directory for local segments whose lineage is not known yet. */
 export const PENDING = 'pending';
 const MOST_MARKS = 10_000;
-/** Fingerprints at the beginning of each tape, so that readers see what it continues. */
+/** Number of fingerprints at the start of each local segment. They show readers which history it continues. */
 const LINKS = 2;
 
 interface Open {
@@ -58,17 +58,17 @@ export class Tapes {
   readonly #setting: TapesSetting;
   #open: Open | undefined;
   #closing: Promise<void> = Promise.resolve();
-  /** Bytes of tapes that are not sealed yet. */
+  /** Bytes of closed local segments that are not encoded yet. */
   #closedBytes: number;
-  /** The last revision on a tape, and on a closed one. */
+  /** The last revision in any local segment, and in a closed one. */
   #taken: bigint;
   #saved: bigint;
   #failure: Error | undefined;
   #warned = false;
-  /** Up to this revision, the recorder had all changes at this time. Oldest first. */
+  /** Each mark records that the recorder was caught up to a revision at a time. Oldest first. */
   #marks: { readonly revision: bigint; readonly timeMs: number }[] = [];
   #storedMs: number | undefined;
-  /** For the next tape with changes. */
+  /** Entries for the next local segment that has changes. */
   #extra: Buffer[] = [];
   #links: readonly string[] = [];
   #savedRecords: readonly string[];
@@ -80,7 +80,7 @@ export class Tapes {
     this.#savedRecords = setting.earlier();
   }
 
-  /** The last revision that is safely on the disk. */
+  /** The last revision that is durably on disk. */
   get saved(): bigint {
     return this.#saved;
   }
@@ -103,7 +103,7 @@ export class Tapes {
     return this.#storedMs;
   }
 
-  /** In the folder. */
+  /** Bytes in the local directory. */
   get bytes(): number {
     return this.#setting.uploads.bytes + this.#closedBytes + (this.#open?.tape.bytes ?? 0);
   }
@@ -112,12 +112,12 @@ export class Tapes {
     return this.bytes >= (this.#setting.limitBytes ?? Infinity);
   }
 
-  /** Why changes are not on the disk. */
+  /** Why changes cannot be written to disk. */
   get failure(): Error | undefined {
     return this.#failure ?? this.#open?.tape.failure;
   }
 
-  /** @returns a promise if many bytes wait for the disk: read no further until it resolves */
+  /** @returns a promise as backpressure if many bytes are waiting for the disk: stop reading until it resolves */
   take(entries: readonly Buffer[], leases: readonly bigint[], last: bigint): Promise<void> | undefined {
     if (this.failure !== undefined) return undefined;
     const { now, sizeBytes } = this.#setting;
@@ -131,7 +131,7 @@ export class Tapes {
     return full;
   }
 
-  /** An entry about changes that are taken already. It goes with the next change. */
+  /** Queues an entry about changes that were already appended. It is written with the next change. */
   note(entry: Buffer): void {
     this.#extra.push(entry);
   }
@@ -147,12 +147,12 @@ export class Tapes {
     while (!signal.aborted) {
       await sleep(everyMs, undefined, { signal }).catch(() => undefined);
       this.#cut();
-      // A store that was down gets what it lacks.
+      // This also catches up a store that was down.
       if (lineage !== undefined) void uploads.send();
     }
   }
 
-  /** Brings everything to the stores, as long as `limit` allows. */
+  /** Uploads everything, for as long as `limit` allows. */
   async close(): Promise<void> {
     this.#cut();
     await this.#closing;
@@ -162,14 +162,14 @@ export class Tapes {
   #begin(): Open {
     const { cluster, clusterId, lineage, folder } = this.#setting;
     const first = String(this.#taken + 1n);
-    // A process that still ends itself may have a tape that begins with the same revision.
+    // A process that is still shutting down may have a local segment that starts at the same revision.
     const name = `${first.padStart(19, '0')}-${newSuffix(randomBytes)}${TAPE}`;
     const path = lineage === undefined ? join(folder, PENDING, name) : join(folder, name);
     const header = { schema: SEGMENT_SCHEMA, tool: toolName, cluster, clusterId, lineage: lineage ?? PENDING, first };
     return { tape: new Tape(path, header), notes: new LeaseNotes() };
   }
 
-  /** Ends the tape and brings it to the stores, while the next one begins. */
+  /** Closes the local segment and uploads it while the next one starts. */
   #cut(): void {
     const timeMs = this.#setting.syncedMs();
     const mark = { revision: this.#taken, timeMs: timeMs ?? 0 };
@@ -193,7 +193,7 @@ export class Tapes {
     try {
       // A key without its lease would never expire after a restore.
       await notes.settled();
-      // After a failure, later tapes would leave a gap.
+      // After a failure, later segments would leave a gap.
       if (this.#failure !== undefined) return;
       void tape.append(notes.drain(), tape.last, now().getTime());
       await tape.close();
@@ -206,7 +206,7 @@ export class Tapes {
     } catch (thrown) {
       if (this.#setting.limit.aborted) return;
       this.#failure ??= asError(thrown);
-      logger.error({ path: tape.path, error: this.#failure }, 'recorded changes cannot be written to the local folder');
+      logger.error({ path: tape.path, error: this.#failure }, 'cannot write the change log to the local directory');
     }
   }
 
@@ -216,7 +216,7 @@ export class Tapes {
     if (isHalf && !this.#warned)
       logger.warn(
         { bytes: this.bytes, limit: limitBytes },
-        `the folder for changes is half full, because ${lineage === undefined ? 'there is no backup to which they belong' : 'a store does not take them'}; at ${formatBytes(limitBytes)} the recording stops`,
+        `the change log directory is half full because ${lineage === undefined ? 'there is no base backup' : 'uploads to a store are failing'}; recording stops at ${formatBytes(limitBytes)}`,
       );
     this.#warned = isHalf;
   }

@@ -1,6 +1,6 @@
 /**
- * Brings finished tapes into the stores: compresses and encrypts each one, then gives it to every
- * store. A sealed segment stays in the folder until all stores have it, whatever happens to the daemon.
+ * Uploads closed local segments: compresses and encrypts each one, then sends it to every store. An encoded segment
+ * stays in the directory until all stores have it, whatever happens to the daemon.
  */
 import { randomBytes } from 'node:crypto';
 import { readdir, readFile, rename, rm, stat, unlink } from 'node:fs/promises';
@@ -22,80 +22,80 @@ export interface UploadSetting {
   readonly folder: string;
   readonly stores: readonly Store[];
   readonly recipients: readonly string[];
-  /** Undefined: segments get no signature. */
+  /** Undefined: segments are not signed. */
   readonly signer?: Signer | undefined;
   readonly logger: Logger;
   readonly signal: AbortSignal;
-  /** Keep each tape for some hours, to join the segments later (src/changes/plain-copies.ts). */
+  /** Keep each local segment for some hours, so that the segments can be joined later (src/changes/plain-copies.ts). */
   readonly keepPlain?: boolean;
 }
 
 interface Owed {
   readonly segment: Segment;
-  /** Stores that still lack it. */
+  /** The stores that do not have the segment yet. */
   readonly stores: Set<Store>;
 }
 
 export const TAPE = '.tape';
 
-/** One process records many clusters. These limits keep its memory small when all have changes at the same time. */
+/** One process records many clusters. These limits bound its memory use when all of them have changes at the same time. */
 const sealing = new Places(2);
-/** By the place of a store, so that a slow one delays no other. */
+/** This limit is per store location, so that a slow store delays no others. */
 const sending = placesByName(4);
 
 export class Uploads {
   readonly #setting: UploadSetting;
-  /** Sealed segments by file name, oldest first. */
+  /** Encoded segments by file name, oldest first. */
   readonly #owed = new Map<string, Owed>();
   #bytes = 0;
   readonly #sending = new Map<Store, Promise<void>>();
   /** Stores whose last upload failed. */
   readonly #failing = new Map<Store, Error>();
 
-  /** Of tapes that another process has left. */
+  /** Unresolved leases from local segments that another process left behind. */
   #leases: bigint[] = [];
 
   constructor(setting: UploadSetting) {
     this.#setting = setting;
   }
 
-  /** Rows that are in the folder, but perhaps in no store yet. */
+  /** Segments that are in the directory, but possibly in no store yet. */
   get owed(): readonly Segment[] {
     return Array.from(this.#owed.values(), ({ segment }) => segment);
   }
 
-  /** Sealed bytes in the folder. */
+  /** Bytes of encoded segments in the directory. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** The first revision that no store has. Undefined: all that is sealed is in a store. */
+  /** The first revision that is in no store. Undefined if every encoded segment is in a store. */
   get firstUnstored(): bigint | undefined {
     const count = this.#setting.stores.length;
     const missing = [...this.#owed.values()].filter(({ stores }) => stores.size === count).map(({ segment }) => segment.first);
     return missing.length === 0 ? undefined : missing.reduce((a, b) => (a < b ? a : b));
   }
 
-  /** Why a store does not take changes now. */
+  /** Why uploads to a store are failing. */
   get failure(): Error | undefined {
     return [...this.#failing.values()][0];
   }
 
-  /** Leases whose TTL is missing in what `recover` found. Each is given once. */
+  /** Returns the leases whose TTL is missing from what `recover` found. Each lease is returned once. */
   takeLeases(): readonly bigint[] {
     return this.#leases.splice(0);
   }
 
   /**
-   * Continues what an earlier process left in the folder.
-   * @param abandonedMs leaves younger files to another process, which may still write them
+   * Picks up what an earlier process left in the directory.
+   * @param abandonedMs newer files are left to another process, which may still be writing them
    * @throws WardenError `disk-failed`
    */
   async recover(abandonedMs = 0): Promise<void> {
     const { folder } = this.#setting;
     const found = (await readdir(folder).catch((): string[] => [])).toSorted();
     const names = abandonedMs === 0 ? found : await olderThan(abandonedMs, folder, found);
-    // A process that still ends itself notices this, and leaves its tape for us.
+    // A process that is still shutting down notices the removal, and leaves its local segment to this one.
     for (const name of names.filter((each) => each.endsWith('.tmp'))) await rm(join(folder, name), { force: true });
     for (const name of names.filter((each) => each.endsWith(TAPE))) await this.#sealOrSetAside(join(folder, name));
     for (const name of (await readdir(folder).catch((): string[] => [])).toSorted()) {
@@ -119,22 +119,22 @@ export class Uploads {
     this.#owed.delete(name);
   }
 
-  /** A damaged file must not prevent the recording of new changes. */
+  /** A damaged file must not prevent new changes from being recorded. */
   async #sealOrSetAside(path: string): Promise<void> {
     try {
       const whole = await this.seal(path);
       if (whole !== undefined) this.#leases.push(...unansweredLeases(whole));
     } catch (thrown) {
       if (!(thrown instanceof WardenError && thrown.code === 'changes-damaged')) throw thrown;
-      this.#setting.logger.error({ path: `${path}.damaged`, error: thrown }, 'recorded changes in the local folder are damaged');
+      this.#setting.logger.error({ path: `${path}.damaged`, error: thrown }, 'a change log segment in the local directory is damaged');
       await rename(path, `${path}.damaged`);
     }
   }
 
   /**
-   * Turns a closed tape into a sealed segment. A tape without a complete revision is removed.
-   * @param lineage replaces the one in the tape, which was not known when it began
-   * @returns the content of the tape
+   * Compresses and encrypts a closed local segment. A local segment without a complete revision is removed.
+   * @param lineage replaces the lineage in the header, which was unknown when the segment was started
+   * @returns the content of the local segment
    */
   seal(path: string, lineage?: string): Promise<Buffer | undefined> {
     return sealing.run(() => this.#seal(path, lineage), this.#setting.signal);
@@ -173,7 +173,7 @@ export class Uploads {
     return bytes.subarray(0, length);
   }
 
-  /** Tries all that is owed, oldest first. A slow store does not delay the others. Never rejects. */
+  /** Uploads all queued segments, oldest first. A slow store does not delay the others. Never rejects. */
   async send(): Promise<void> {
     await Promise.all(
       this.#setting.stores.map((store) => {
@@ -186,7 +186,7 @@ export class Uploads {
 
   async #sendTo(store: Store): Promise<void> {
     const { folder, logger, signal } = this.#setting;
-    // This also visits segments that are sealed meanwhile.
+    // The loop also visits segments that are added while it runs.
     for (const [name, { segment, stores }] of this.#owed) {
       if (signal.aborted) return;
       if (!stores.has(store)) continue;
@@ -198,17 +198,20 @@ export class Uploads {
           await unlink(path);
           this.#remove(name);
         }
-        if (this.#failing.delete(store)) logger.info({ store: store.name }, 'the store takes changes again');
+        if (this.#failing.delete(store)) logger.info({ store: store.name }, 'change log uploads to the store have resumed');
       } catch (thrown) {
         if (signal.aborted) return;
         const error = asError(thrown);
         if ((error as NodeJS.ErrnoException).code === 'ENOENT') {
-          // The process before this one was still ending, and has brought it to all stores.
+          // The previous process was still shutting down, and has uploaded the segment to all stores.
           this.#remove(name);
           continue;
         }
         if (!this.#failing.has(store))
-          logger.warn({ store: store.name, error }, 'changes wait in the local folder, because a store does not take them');
+          logger.warn(
+            { store: store.name, error },
+            'cannot upload the change log to the store; changes are waiting in the local directory',
+          );
         this.#failing.set(store, error);
         return;
       }
@@ -225,7 +228,7 @@ async function putOnce(store: Store, key: string, body: Buffer, signal: AbortSig
   try {
     await store.put(key, body, { signal });
   } catch (error) {
-    // An earlier attempt stored it, but its answer was lost.
+    // An earlier attempt stored the object, but its response was lost.
     if (!(error instanceof WardenError && error.code === 'object-exists')) throw error;
   }
 }

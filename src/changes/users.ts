@@ -1,4 +1,4 @@
-/** Notices changes of etcd's users and roles. Passwords cannot be read from etcd, only from a backup. */
+/** Detects changes to etcd's users and roles. Passwords cannot be read from etcd, only from a backup. */
 import { asError, WardenError } from '../errors.ts';
 import { upstreamMessage } from '../etcd/error-causes.ts';
 import { withMember } from '../etcd/member.ts';
@@ -7,14 +7,14 @@ import type { Logger } from '../telemetry/logger.ts';
 import type { Need } from './folder.ts';
 import type { NewestBackup } from './start.ts';
 
-/** Each question is an entry in the log of raft. */
+/** Each query adds an entry to the raft log. */
 const EVERY_MS = 60_000;
 
 export class Users {
   readonly #access: ClusterAccess;
   readonly #tools: { readonly logger: Logger; readonly now: () => Date };
   #askedMs = -Infinity;
-  /** The last answer, and when it was first given. */
+  /** The last auth revision, and when it was first observed. */
   #seen: { readonly revision: bigint; readonly sinceMs: number } | undefined;
   #isImpossible = false;
 
@@ -24,15 +24,15 @@ export class Users {
   }
 
   /**
-   * Asks etcd once a minute.
-   * @param saved the revision of the users that a backup holds
-   * @returns a new revision that the backup holds, or why a new backup is needed. Never rejects.
+   * Queries etcd at most once a minute.
+   * @param saved the auth revision that a backup holds
+   * @returns a new auth revision that the backup holds, or why a new backup is needed. Never rejects.
    */
   async look(saved: bigint | undefined, backup: NewestBackup | undefined, signal: AbortSignal): Promise<bigint | Need | undefined> {
     if (!this.#isImpossible && performance.now() - this.#askedMs >= EVERY_MS) await this.#ask(signal);
     if (this.#seen === undefined || this.#seen.revision === saved) return undefined;
     const { revision, sinceMs } = this.#seen;
-    // 1: there has never been a user.
+    // Revision 1 means that there has never been a user.
     if ((saved === undefined && revision <= 1n) || (backup !== undefined && backup.timeMs >= sinceMs)) return revision;
     return { reason: 'users-changed', sinceMs, from: 0n };
   }
@@ -48,8 +48,8 @@ export class Users {
       } catch (thrown) {
         if (signal.aborted) return;
         const error = asError(thrown);
-        logger.debug({ endpoint, error }, 'it is unknown whether users of etcd have changed');
-        // The user lacks the role root, or etcd is older than 3.5.
+        logger.debug({ endpoint, error }, 'cannot check whether etcd users have changed');
+        // The user lacks the root role, or etcd is older than 3.5.
         this.#isImpossible =
           error instanceof WardenError && (error.code === 'permission-denied' || /unknown method/.test(upstreamMessage(error)));
         if (this.#isImpossible) return;

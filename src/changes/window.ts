@@ -1,6 +1,6 @@
 /**
- * The window of recovery: the moments that backups and recorded changes can restore, and the gaps in it.
- * Computed from the names of stored objects, so every machine that can list the stores gets the same.
+ * The recovery window: the points in time that backups and the change log can restore, and the gaps between them. It is
+ * computed from the names of stored objects, so every host that can list the stores gets the same result.
  */
 import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import { coverage, type RevisionRange, type Segment } from './segments.ts';
@@ -8,7 +8,7 @@ import { coverage, type RevisionRange, type Segment } from './segments.ts';
 export interface Moment {
   readonly lineage: string;
   readonly revision: bigint;
-  /** The cluster had this revision by then, ms since 1970. */
+  /** The cluster had reached this revision by this time, in milliseconds since the epoch. */
   readonly timeMs: number;
 }
 
@@ -18,7 +18,7 @@ export interface Moment {
  */
 export type GapReason = 'other-history' | 'compacted';
 
-/** Nothing between these two moments can be restored. */
+/** Nothing between these two points in time can be restored. */
 export interface RecoveryGap {
   readonly after: Moment;
   readonly before: Moment;
@@ -35,7 +35,7 @@ export interface RecoveryWindow {
 type Listed = Pick<Catalog, 'backups' | 'generations'>;
 type ListedSegment = Pick<Segment, 'lineage' | 'first' | 'last' | 'storedMs'>;
 
-/** Undefined if no recorded change can be used. */
+/** Returns undefined if no part of the change log is usable. */
 export function recoveryWindow({ backups, generations }: Listed, segments: readonly ListedSegment[]): RecoveryWindow | undefined {
   const all = generations.flatMap(({ lineage }) => {
     const own = backups.filter((backup) => backup.manifest.lineage === lineage && !isImported(backup));
@@ -45,10 +45,10 @@ export function recoveryWindow({ backups, generations }: Listed, segments: reado
       segments.filter((segment) => segment.lineage === lineage),
     );
   });
-  // Old backups that the rules of retention keep are moments of their own, before the window.
+  // Old backups that the retention rules keep are isolated points in time before the window.
   const begin = all.findIndex(({ recorded }) => recorded);
   const end = all.findLastIndex(({ recorded }) => recorded) + 1;
-  // Recording begins anew with a backup. If another one follows without the changes between them, it has ended.
+  // Recording restarts with a backup. If a second backup follows without the changes in between, recording has stopped.
   const stretches = all.slice(begin, all.length === end + 1 ? end + 1 : end);
   const [first] = stretches;
   if (first?.recorded !== true) return undefined;
@@ -57,7 +57,7 @@ export function recoveryWindow({ backups, generations }: Listed, segments: reado
     last: stretches.at(-1)!.last,
     gaps: stretches.slice(1).map((next, index): RecoveryGap => {
       const { last: after } = stretches[index]!;
-      // Of another history, only its oldest backup has a known time.
+      // In a different history, only the oldest backup has a known time.
       return after.lineage === next.first.lineage
         ? { after, before: next.first, reason: 'compacted' }
         : { after, before: next.dated, reason: 'other-history' };
@@ -65,13 +65,13 @@ export function recoveryWindow({ backups, generations }: Listed, segments: reado
   };
 }
 
-/** All moments from `first` to `last` can be restored. */
+/** A range in which every point from `first` to `last` can be restored. */
 interface Stretch {
   readonly first: Moment;
   /** The oldest backup. Revisions before it are in its history, but their times are not known. */
   readonly dated: Moment;
   readonly last: Moment;
-  /** Recorded changes are a part of it. */
+  /** Whether the range includes part of the change log. */
   readonly recorded: boolean;
 }
 
@@ -99,27 +99,27 @@ function stretchesOf(lineage: string, backups: readonly Backup[], segments: read
   });
 }
 
-/** Whether changes can be added to the backup. */
+/** Whether the change log can be applied on top of the backup. */
 export function isBase({ suspect, copies }: Pick<Backup, 'suspect' | 'copies'>): boolean {
   return suspect === undefined && copies.some(({ verified }) => verified);
 }
 
-/** The first revision in the own history of a backup. etcd still has the state at the compacted revision itself. */
+/** Returns the first revision in the backup's own history. etcd still has the state at the compacted revision itself. */
 export function firstRevision({ compactRevision }: Pick<Backup['manifest'], 'compactRevision'>): bigint {
   const first = BigInt(compactRevision);
   return first > 1n ? first : 1n;
 }
 
 export interface RevisionClock {
-  /** When the cluster had reached this revision at the latest. */
+  /** Returns the latest time by which the cluster had reached this revision. */
   reachedMs(revision: bigint): number;
-  /** As `reachedMs`, or the last time at which this revision was still the newest. */
+  /** Like `reachedMs`, or the last time at which this revision was still the newest. */
   lastMs(revision: bigint): number;
   /** The newest revision that had certainly been reached at this time; undefined if none is known. */
   at(timeMs: number): bigint | undefined;
 }
 
-/** @param backups and `segments`: of one lineage */
+/** @param backups of one lineage, as are `segments` */
 export function revisionClock(
   backups: readonly Pick<Backup, 'manifest' | 'timeMs' | 'doubt'>[],
   segments: readonly Pick<Segment, 'last' | 'storedMs'>[],
@@ -127,11 +127,11 @@ export function revisionClock(
   const seen = backups.flatMap(({ manifest, doubt }) =>
     (doubt === undefined ? manifest.marks : []).map(({ time, revision }) => ({ timeMs: Date.parse(time), revision: BigInt(revision) })),
   );
-  // A segment is stored after its last change: some seconds, or hours if it was joined.
+  // A segment is stored after its last change: seconds later, or hours later if it was joined.
   const known = [...seen, ...segments.map(({ last, storedMs }) => ({ timeMs: storedMs, revision: last }))].toSorted((a, b) =>
     a.revision < b.revision ? -1 : a.revision > b.revision ? 1 : a.timeMs - b.timeMs,
   );
-  /** The earliest time of each mark and all after it. */
+  /** For each mark, the earliest time among it and all following marks. */
   const earliest: number[] = [];
   for (let index = known.length - 1, least = Infinity; index >= 0; index -= 1)
     earliest[index] = least = Math.min(least, known[index]!.timeMs);
@@ -156,7 +156,7 @@ function firstAtLeast(sorted: readonly { readonly revision: bigint }[], revision
   return from;
 }
 
-/** With revisions as text, for JSON and the answers of jobs. */
+/** Converts revisions to strings, for JSON output and job results. */
 export function windowJson({ first, last, gaps }: RecoveryWindow) {
   return {
     first: momentJson(first),

@@ -1,4 +1,4 @@
-/** Writes the entries of several segments as those of one. */
+/** Writes the entries of several segments as a single segment. */
 import type { Sealer } from '../archive/sealer.ts';
 import { saltOf } from '../catalog/fingerprints.ts';
 import type { WardenError } from '../errors.ts';
@@ -26,7 +26,7 @@ interface Target {
   readonly last: bigint;
 }
 
-/** @throws WardenError `changes-damaged` if a revision is missing, or if the entries have two histories */
+/** @throws WardenError `changes-damaged` if a revision is missing, or if the entries belong to two histories */
 export async function writeEntries(
   sealer: Pick<Sealer, 'write'>,
   entries: AsyncIterable<SegmentEntry>,
@@ -70,7 +70,7 @@ function twoHistories({ cluster }: Pick<Target, 'cluster'>, revision: bigint): W
   return damaged(cluster, `near revision ${revision}, segments have different changes for the same revision`);
 }
 
-/** Waits only if the disk is behind: there are millions of entries. */
+/** Awaits only under backpressure from the disk, because there are millions of entries. */
 async function write(writer: SegmentWriter, ...parts: readonly Buffer[]): Promise<void> {
   for (const part of parts) {
     const full = writer.write(part);

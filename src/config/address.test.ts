@@ -25,7 +25,7 @@ describe('store addresses', () => {
     expect(parseStoreAddress(text, '/home/me')).toEqual(address);
   });
 
-  test('fault 39: a bucket may have dots, and a prefix any characters except control characters and ..', () => {
+  test('a bucket name may contain dots, and a prefix anything except control characters and ..', () => {
     expect(parseStoreAddress('s3://my.bucket.example//a b/größe//日本?#%20', '/')).toEqual({
       kind: 's3',
       bucket: 'my.bucket.example',
@@ -72,7 +72,7 @@ describe('store addresses', () => {
   });
 
   test('every accepted prefix has no empty, . or .. segment, and stays the same when it is normalized again', () => {
-    // Not fc.string, whose set-up for any characters takes a second.
+    // fc.string is avoided because its setup for arbitrary characters takes a second.
     const anyText = fc.uint16Array({ maxLength: 60 }).map((units) => String.fromCharCode(...units));
     fc.assert(
       fc.property(anyText, fc.array(fc.constantFrom('a', '/', '.', ' ', 'é')), (text, more) => {

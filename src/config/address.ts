@@ -1,4 +1,4 @@
-/** Parses the address of a store: a configured name, a folder, `s3://bucket/prefix` or `azure://container/prefix`. */
+/** Parses a store address: a configured name, a directory, `s3://bucket/prefix` or `azure://container/prefix`. */
 import { resolve } from 'node:path';
 
 export type StoreAddress =
@@ -13,18 +13,18 @@ export interface BadAddress {
   readonly suggestion?: string | undefined;
 }
 
-/** Names of clusters and stores become parts of object keys and metrics. */
+/** Cluster and store names become part of object keys and metrics. */
 export const NAME = /^[a-z0-9][a-z0-9-]{0,39}$/;
 export const NAME_EXPECTED = 'a name of 1 to 40 lower-case letters, digits and hyphens that starts with a letter or digit';
 
 export const STORE_ADDRESSES = 'a path, s3://bucket/prefix or azure://container/prefix';
 
-/** An object key has at most 1024 bytes. Cluster, id and file name need up to 130 of them. */
+/** An object key has at most 1024 bytes. The cluster name, backup ID and file name need up to 130 of them. */
 const LONGEST_PREFIX = 800;
 
 /**
- * @param folder for relative paths
- * @returns a name for a single word such as `offsite`. If no store has this name, the word is a folder.
+ * @param folder the base directory for relative paths
+ * @returns a name for a single word such as `offsite`. If no store has this name, the word is a directory.
  */
 export function parseStoreAddress(text: string, folder: string): StoreAddress | BadAddress {
   if (hasControlCharacters(text)) return bad('an address without control characters');
@@ -32,18 +32,22 @@ export function parseStoreAddress(text: string, folder: string): StoreAddress | 
   if (/^azure:/i.test(text)) return parseAzure(text);
   if (isBlobAddress(text)) return parseBlobAddress(new URL(text));
   if (/^[a-z][a-z0-9+.-]*:\/\//i.test(text)) return bad(STORE_ADDRESSES, otherAzureSpelling(text));
-  if (text.trim() === '') return bad(`a store's name, ${STORE_ADDRESSES}`);
+  if (text.trim() === '') return bad(`a store name, ${STORE_ADDRESSES}`);
   if (text.startsWith('~'))
-    return bad('a path without ~, which only a shell expands', 'write the full path, or ./~ for a folder of that name');
+    return bad('a path without ~, which only a shell expands', 'use the full path, or ./~ for a directory of that name');
   if (NAME.test(text)) return { kind: 'name', name: text };
   return { kind: 'local', path: resolve(folder, text) };
 }
 
 const ACCESS_POINT = /^arn:[\w-]+:s3[\w-]*:[\w-]*:\d{12}:accesspoint[:/][\w-]+$/;
 
-/** Checks the rules of all services: some accept capitals and underscores, and Ceph accepts `tenant:bucket`. @returns what was expected instead */
+/**
+ * Accepts any name that some S3 service accepts: some allow upper case and underscores, and Ceph allows
+ * `tenant:bucket`.
+ * @returns what was expected instead
+ */
 export function checkBucket(bucket: string): string | undefined {
-  if (bucket.endsWith('--x-s3')) return 'a bucket outside of S3 Express (--x-s3), which lists objects in no order';
+  if (bucket.endsWith('--x-s3')) return 'a bucket that is not an S3 Express directory bucket (--x-s3), because those list objects unsorted';
   if (ACCESS_POINT.test(bucket)) return undefined;
   const valid = /^(?:[\w.-]+:)?[A-Za-z0-9][\w.-]{1,253}\w$/.test(bucket) && !bucket.includes('..') && !/^\d+\.\d+\.\d+\.\d+$/.test(bucket);
   return valid ? undefined : AMAZON;
@@ -51,7 +55,10 @@ export function checkBucket(bucket: string): string | undefined {
 
 const AMAZON = 'a bucket name of 3 to 63 lower-case letters, digits, dots and hyphens';
 
-/** Checks the rules of Amazon. @returns what was expected instead */
+/**
+ * Checks the bucket naming rules of Amazon S3.
+ * @returns what was expected instead
+ */
 export function checkAmazonBucket(bucket: string): string | undefined {
   return ACCESS_POINT.test(bucket) || /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(bucket) ? undefined : AMAZON;
 }
@@ -61,18 +68,19 @@ export function normalizePrefix(prefix: string): { readonly prefix: string } | B
   if (hasControlCharacters(prefix) || !prefix.isWellFormed()) return bad('a prefix without control characters');
   const segments = prefix.split('/').filter((segment) => segment !== '');
   // Servers and proxies may resolve `..`, so the object could end up outside of the prefix.
-  if (segments.includes('..') || segments.includes('.')) return bad('a prefix without . and .. between its slashes');
+  if (segments.includes('..') || segments.includes('.')) return bad('a prefix without . or .. path segments');
   const normalized = segments.join('/');
   return Buffer.byteLength(normalized) > LONGEST_PREFIX ? bad(`a prefix of at most ${LONGEST_PREFIX} bytes`) : { prefix: normalized };
 }
 
-/** As in the AWS command line, `%`, `?` and `#` have no special meaning. */
+/** As in the AWS CLI, `%`, `?` and `#` have no special meaning. */
 function parseS3(text: string): StoreAddress | BadAddress {
   const match = /^s3:\/\/([^/]*)(?:\/(.*))?$/su.exec(text);
   if (match === null) return bad('s3://bucket/prefix', `did you mean s3://${text.replace(/^s3:\/*/i, '')}?`);
   const bucket = match[1]!;
   const wrong = checkBucket(bucket);
-  if (wrong !== undefined) return bad(`s3://bucket/prefix with ${wrong}`, bucket === '' ? 'write the bucket right after s3://' : undefined);
+  if (wrong !== undefined)
+    return bad(`s3://bucket/prefix with ${wrong}`, bucket === '' ? 'put the bucket name directly after s3://' : undefined);
   const prefix = normalizePrefix(match[2] ?? '');
   return 'kind' in prefix ? prefix : { kind: 's3', bucket, prefix: prefix.prefix };
 }
@@ -95,7 +103,7 @@ function azureAddress(container: string, path: string, endpoint?: string): Store
   if (wrong !== undefined) {
     const lower = container.toLowerCase();
     const meant = checkContainer(lower) === undefined ? `did you mean ${lower}?` : undefined;
-    return bad(`azure://container/prefix with ${wrong}`, container === '' ? 'write the container right after azure://' : meant);
+    return bad(`azure://container/prefix with ${wrong}`, container === '' ? 'put the container name directly after azure://' : meant);
   }
   const prefix = normalizePrefix(path);
   if ('kind' in prefix) return prefix;
@@ -106,7 +114,7 @@ export function azureEndpoint(account: string): string {
   return `https://${account}.blob.core.windows.net`;
 }
 
-/** As the portal shows it: `https://ACCOUNT.blob.core.windows.net/container`. */
+/** Matches the URL that the Azure portal shows: `https://ACCOUNT.blob.core.windows.net/container`. */
 export function isBlobAddress(text: string): boolean {
   return /^https?:\/\/[a-z0-9-]+\.blob\.[^/]/i.test(text) && URL.canParse(text);
 }
@@ -114,15 +122,15 @@ export function isBlobAddress(text: string): boolean {
 function parseBlobAddress(url: URL): StoreAddress | BadAddress {
   if (url.searchParams.has('sig'))
     return bad(
-      'an address without its SAS token, because other users of this machine can read a command line',
-      'write the text after ? to a file, and add --azure-sas-token-file',
+      'a URL without its SAS token, because other users on this host can read the command line',
+      'save the text after ? in a file, and add --azure-sas-token-file',
     );
   const [container = '', ...prefix] = url.pathname.slice(1).split('/');
   let path: string;
   try {
     path = decodeURIComponent(prefix.join('/'));
   } catch {
-    return bad('an address whose % signs are written as %25');
+    return bad('a URL in which % is encoded as %25');
   }
   return azureAddress(container, path, url.origin);
 }

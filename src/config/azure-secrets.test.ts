@@ -6,14 +6,14 @@ const PUBLIC = { account: 'acme', key: KEY, sas: undefined, endpoint: 'https://a
 
 describe('a connection string', () => {
   test.each([
-    ['of the portal', `DefaultEndpointsProtocol=https;AccountName=acme;AccountKey=${KEY};EndpointSuffix=core.windows.net`],
+    ['from the portal', `DefaultEndpointsProtocol=https;AccountName=acme;AccountKey=${KEY};EndpointSuffix=core.windows.net`],
     ['with a final semicolon and line break', `AccountName=acme;AccountKey=${KEY};\n`],
-    ['in another letter case, with spaces', `accountname = acme ; ACCOUNTKEY = ${KEY}`],
-    ['in quotes, as a variable of a shell', `export AZURE_STORAGE_CONNECTION_STRING="AccountName=acme;AccountKey=${KEY}"`],
+    ['in a different letter case, with spaces', `accountname = acme ; ACCOUNTKEY = ${KEY}`],
+    ['in quotes, as a shell variable', `export AZURE_STORAGE_CONNECTION_STRING="AccountName=acme;AccountKey=${KEY}"`],
     ['as the Azure CLI prints it', `{\n  "connectionString": "AccountName=acme;AccountKey=${KEY}"\n}`],
-  ])('%s is understood', (_, text) => expect(parseConnectionString(text)).toEqual(PUBLIC));
+  ])('%s is parsed', (_, text) => expect(parseConnectionString(text)).toEqual(PUBLIC));
 
-  test('may have a SAS token, another cloud, or mean the emulator', () => {
+  test('may have a SAS token, or refer to another cloud or the emulator', () => {
     expect(parseConnectionString('BlobEndpoint=https://acme.blob.core.windows.net/;SharedAccessSignature=sv=2024&sig=a%3D')).toEqual({
       ...PUBLIC,
       account: undefined,
@@ -27,17 +27,17 @@ describe('a connection string', () => {
   });
 
   test.each(['', 'AccountName=acme', `AccountKey=${KEY}`, 'AccountName=acme;AccountKey=short', `BlobEndpoint=nowhere;AccountKey=${KEY}`])(
-    '%j is none',
+    '%j is not a connection string',
     (text) => expect(parseConnectionString(text)).toBeUndefined(),
   );
 });
 
-test('a key is read in quotes, and a cut one is refused', () => {
+test('a key is accepted in quotes, and a truncated key is refused', () => {
   expect(parseAccountKey(` "${KEY}"\n`)).toBe(KEY);
   expect(parseAccountKey(KEY.slice(1))).toBeUndefined();
 });
 
-test('a SAS token is read alone, with its question mark and in an address, and knows its period', () => {
+test('a SAS token is parsed on its own, with its question mark and from a URL, and has a validity period', () => {
   const token = 'sv=2024-11-04&st=2026-01-01T00%3A00%3A00Z&se=2026-12-24&sr=c&sp=rcwdl&sig=a%2Bb%3D';
   for (const text of [token, `?${token}\n`, `'${token}'`, `https://acme.blob.core.windows.net/c?${token}`, token.replaceAll('&', '&amp;')])
     expect(parseSas(text)).toBe(token);

@@ -1,11 +1,11 @@
-/** Reads keys, SAS tokens and connection strings of Azure in the forms in which its tools and portal show them. */
+/** Parses Azure keys, SAS tokens and connection strings in the forms that the Azure tools and portal show. */
 
 export interface AzureConnection {
   readonly account: string | undefined;
   readonly key: string | undefined;
   /** Without a leading `?`. */
   readonly sas: string | undefined;
-  /** Address of the Blob service. */
+  /** The URL of the Blob service. */
   readonly endpoint: string | undefined;
 }
 
@@ -16,13 +16,13 @@ const EMULATOR = {
   endpoint: 'http://127.0.0.1:10000/devstoreaccount1',
 };
 
-/** Undefined for a text that is no key. */
+/** Returns undefined if the text is not an account key. */
 export function parseAccountKey(text: string): string | undefined {
   const key = unquoted(text);
   return /^[A-Za-z0-9+/]{86}==$/.test(key) ? key : undefined;
 }
 
-/** Also reads the token from a whole address. Undefined for a text without a signature. */
+/** Also extracts the token from a full URL. Returns undefined if the text has no signature. */
 export function parseSas(text: string): string | undefined {
   const token = unquoted(text)
     .replace(/^[^?]*\?/s, '')
@@ -30,7 +30,7 @@ export function parseSas(text: string): string | undefined {
   return /(?:^|&)sig=[^&\s]+/.test(token) && !/\s/.test(token) ? token : undefined;
 }
 
-/** When a SAS token begins and ends to be valid. A token with a stored access policy may lack both. */
+/** Returns the validity period of a SAS token. A token with a stored access policy may have neither start nor expiry. */
 export function sasPeriod(sas: string): { readonly start: Date | undefined; readonly expiry: Date | undefined } {
   const query = new URLSearchParams(sas);
   const dateOf = (name: string): Date | undefined => {
@@ -40,13 +40,13 @@ export function sasPeriod(sas: string): { readonly start: Date | undefined; read
   return { start: dateOf('st'), expiry: dateOf('se') };
 }
 
-/** Undefined for a text that names neither a key nor a SAS token, or no account. */
+/** Returns undefined if the text has no account, or neither a key nor a SAS token. */
 export function parseConnectionString(text: string): AzureConnection | undefined {
   // `az storage account show-connection-string` prints JSON.
   const plain = /"connectionString"\s*:\s*"([^"]+)"/i.exec(text)?.[1] ?? text;
   const fields = new Map<string, string>();
   for (const field of unquoted(plain).split(';')) {
-    // Values contain further equals signs.
+    // Values can contain equals signs too.
     const [, name = '', value = ''] = /^\s*([^=]+?)\s*=\s*(.*?)\s*$/s.exec(field) ?? [];
     fields.set(name.toLowerCase(), value);
   }
@@ -62,7 +62,7 @@ export function parseConnectionString(text: string): AzureConnection | undefined
   return { account, key, sas, endpoint: endpoint.replace(/\/+$/, '') };
 }
 
-/** Files for a shell have `NAME="text"`. */
+/** Shell environment files contain `NAME="text"`. */
 function unquoted(text: string): string {
   const value = text.trim().replace(/^(?:export\s+)?AZURE_STORAGE_[A-Z_]+=/, '');
   return /^(["'])(.*)\1$/s.exec(value)?.[2] ?? value;

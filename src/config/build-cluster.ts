@@ -9,7 +9,7 @@ import { closest, didYouMean } from './suggest.ts';
 import { ambiguousZone } from './time-zone.ts';
 import { formatDuration } from './units.ts';
 
-/** Time for the backup itself. */
+/** Allows for the duration of the backup itself. */
 const AGE_MARGIN_MS = 15 * 60_000;
 
 const AGE_WITHOUT_SCHEDULE_MS = 25 * 3_600_000;
@@ -32,12 +32,12 @@ export function buildCluster(name: string, section: Section) {
   checkRetention(section);
   const idle = ['every', 'size', 'stores'].find((option) => section.entry(`changes.${option}`).origin.kind !== 'default');
   if (values.changes.keepMs === undefined && idle !== undefined)
-    section.warn(`changes.${idle}`, 'without changes.keep, no changes are recorded');
+    section.warn(`changes.${idle}`, 'has no effect without changes.keep, which enables the change log');
   if (values.tls.insecureSkipVerify)
-    section.warn('tls.insecureSkipVerify', 'certificates are not checked, so an attacker on the network can read everything');
+    section.warn('tls.insecureSkipVerify', 'certificates are not verified, so an attacker on the network can read everything');
   if ((values.backup.files ?? []).length > 0 && (values.encryption.recipients ?? []).length === 0)
     section.problem('backup.files', 'encryption.recipients as well', {
-      suggestion: 'these files contain private keys, so they are never stored unencrypted; `age-keygen` makes a key',
+      suggestion: 'these files contain private keys, so they are never stored unencrypted; generate a key with `age-keygen`',
     });
   return {
     ...values,
@@ -46,7 +46,10 @@ export function buildCluster(name: string, section: Section) {
     member: memberChoice(section, endpoints, secure),
     backup: {
       ...values.backup,
-      /** False if neither a schedule nor `maxAge` was given. Without a daemon, the gaps between the backups then tell the limit. */
+      /**
+       * False if neither a schedule nor `maxAge` is set. Without a daemon, the limit is then derived from the intervals
+       * between backups.
+       */
       isAgeKnown,
     },
     maintenance: buildMaintenance(section, values),
@@ -61,7 +64,7 @@ function storesOf(path: string, fallback: readonly string[], section: Section): 
   const stores = section.get<readonly string[]>(path);
   if (stores === fallback) return stores;
   for (const store of stores.filter((candidate) => !known.includes(candidate))) {
-    section.problem(path, `names of stores (${known.join(', ') || 'the configuration has none'})`, {
+    section.problem(path, `store names (${known.join(', ') || 'the configuration has none'})`, {
       value: JSON.stringify(store),
       suggestion: didYouMean(closest(store, known)),
     });
@@ -69,7 +72,10 @@ function storesOf(path: string, fallback: readonly string[], section: Section): 
   return stores;
 }
 
-/** Computes the default of `backup.maxAge`. @returns whether the user has set it, or a schedule from which it follows */
+/**
+ * Computes the default of `backup.maxAge`.
+ * @returns whether the user has set it, or a schedule from which it is derived
+ */
 function checkAge(section: Section): boolean {
   const { fileless, now } = section.context;
   const cron = section.get<string | undefined>('backup.schedule') ?? 'off';
@@ -77,7 +83,7 @@ function checkAge(section: Section): boolean {
   const isGiven = (path: string): boolean => section.entry(path).origin.kind !== 'default';
   // Without a configuration file, no daemon follows the default schedule.
   const isScheduled = gaps !== undefined && (!fileless || isGiven('backup.schedule'));
-  // One missed backup is no reason for /readyz to fail, hence twice the gap.
+  // One missed backup should not fail /readyz, hence twice the interval.
   section.setDefault('backup.maxAge', isScheduled ? 2 * gaps.longestMs + AGE_MARGIN_MS : AGE_WITHOUT_SCHEDULE_MS);
   const [jitterMs, maxAgeMs] = [section.get<number>('backup.jitter'), section.get<number>('backup.maxAge')];
   if (gaps !== undefined && jitterMs >= gaps.shortestMs) {
@@ -95,7 +101,7 @@ function checkRetention(section: Section): void {
   const rules = [...section.entries.values()].filter(({ option }) => option.path.startsWith('retention.keep'));
   if (section.context.fileless || section.get('backup.schedule') === 'off' || rules.some(({ value }) => value !== 0)) return;
   const group = rules[0]!.path.replace(/\.\w+$/, '');
-  section.context.warnings.push(`${group}: without a rule, etcd-warden removes no backup, and the stores fill up`);
+  section.context.warnings.push(`${group}: no retention rule is set, so etcd-warden removes no backup and the stores will fill up`);
 }
 
 function memberChoice(section: Section, endpoints: readonly string[], secure: boolean): string {
@@ -122,14 +128,14 @@ function checkLogin(name: string, section: Section, endpoints: readonly string[]
   }
   // A restore must work without the password, which may be lost with the cluster.
   if (secrets.length === 0 && section.context.check) {
-    const suggestion = `on the command line, --password-file; or use ETCDCTL_PASSWORD without a configuration file, or a systemd credential ${name}.etcd-password`;
+    const suggestion = `use --password-file on the command line, ETCDCTL_PASSWORD without a configuration file, or the systemd credential ${name}.etcd-password`;
     section.problem('user', 'passwordFile as well', { suggestion });
   }
   const open = endpoints.filter((endpoint) => endpoint.startsWith('http:') && !isLoopback(endpoint));
-  if (open.length > 0) section.warn('user', `the password will travel unencrypted to ${open.join(', ')}`);
+  if (open.length > 0) section.warn('user', `the password will be sent unencrypted to ${open.join(', ')}`);
 }
 
-/** Only warns, because an error would stop the backups of configurations that worked before. */
+/** This is only a warning, because an error would stop the backups of configurations that used to work. */
 function warnOfZone(path: string, section: Section): void {
   const { path: fullPath, origin, value } = section.entry(path);
   const warning = typeof value === 'string' ? ambiguousZone(value) : undefined;

@@ -8,9 +8,9 @@ export const NOTIFY_KINDS = ['webhook', 'alertmanager', 'slack', 'dingtalk', 'fe
 
 export interface Receiver {
   readonly kind: (typeof NOTIFY_KINDS)[number];
-  /** Secret, because the address often contains a key. */
+  /** This is a secret because the URL often contains a key. */
   readonly url: Secret;
-  /** Bearer token of a webhook, or signing secret of a chat robot. */
+  /** The bearer token of a webhook, or the signing secret of a chat bot. */
   readonly secret: Secret | undefined;
 }
 
@@ -22,12 +22,12 @@ export function buildDaemon(section: Section) {
     if (api.token === undefined) section.problem('api.listen', 'api.tokenFile as well: without a token, anyone could start backups');
     if (!isLoopback(api.listen) && api.certFile === undefined)
       section.problem('api.listen', 'a loopback address, or api.certFile and api.keyFile as well');
-    if (api.listen === http.listen && !api.listen.endsWith(':0')) section.problem('api.listen', 'another address than http.listen');
+    if (api.listen === http.listen && !api.listen.endsWith(':0')) section.problem('api.listen', 'an address that differs from http.listen');
   }
   return { ...values, notify: { receivers: buildReceivers(section), afterMs: notify.afterMs, repeatMs: notify.repeatMs } };
 }
 
-/** Some receivers check a token or a signature of each message. */
+/** Some receivers verify a token or a signature on each notification. */
 const RECEIVER_SECRETS: Readonly<Record<string, string>> = {
   webhook: 'notify.webhookToken',
   dingtalk: 'notify.dingtalkSecret',

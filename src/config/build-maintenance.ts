@@ -1,4 +1,4 @@
-/** Builds the part of a cluster's configuration about compaction, defragmentation and the NOSPACE alarm. */
+/** Builds the part of a cluster's configuration for compaction, defragmentation and the NOSPACE alarm. */
 import type { CLUSTER_OPTIONS } from './options-cluster.ts';
 import type { Section } from './section.ts';
 import type { Values } from './values.ts';
@@ -10,19 +10,19 @@ export function buildMaintenance(section: Section, { maintenance, tls }: Values<
   section.checkPair('maintenance.metricsCertFile', 'maintenance.metricsKeyFile');
   if (metricsUrl !== undefined && !METRICS_URL.test(metricsUrl)) {
     const value = JSON.stringify(metricsUrl);
-    section.problem('maintenance.metricsUrl', 'an address such as http://{host}:2381/metrics', { value });
+    section.problem('maintenance.metricsUrl', 'a URL such as http://{host}:2381/metrics', { value });
   }
   return {
     ...others,
     emergencyKeep: { revisions: emergencyKeepRevisions, ms: emergencyKeepMs },
-    /** Under NOSPACE etcd-warden ignores the defaults of these options. Undefined = the user has set none of them. */
+    /** Under NOSPACE, etcd-warden ignores the defaults of these options. Undefined if the user has not set the option. */
     setBy: {
       emergencyKeep: setBy(section, 'emergencyKeep', 'emergencyKeepRevisions'),
       allowSingleMember: setBy(section, 'allowSingleMember'),
       settle: setBy(section, 'settle'),
     },
     metrics: {
-      /** `{host}` stands for the host of each member. Undefined = the client address of the member. */
+      /** `{host}` stands for the host of each member. If undefined, the member's client URL is used. */
       url: metricsUrl,
       caFile: metricsCaFile ?? tls.caFile,
       certFile: metricsCertFile ?? tls.certFile,

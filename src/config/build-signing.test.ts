@@ -26,24 +26,24 @@ test('trusted keys are lines or files', () => {
   expect(signing('').trusted).toEqual([]);
 });
 
-test('bad input: a wrong key is refused with its cause', () => {
+test('an invalid key is refused with the reason', () => {
   expect(() => signing('trusted: [missing.pub]')).toThrow('there is no such file');
   expect(() => signing('trusted: [key]')).toThrow('not a private one');
-  expect(() => signing(`trusted: ['${OPENSSH_PUBLIC.split(' ')[1]}']`)).toThrow('begins with ssh-ed25519');
+  expect(() => signing(`trusted: ['${OPENSSH_PUBLIC.split(' ')[1]}']`)).toThrow('starts with ssh-ed25519');
   expect(() => signing('keyFile: locked')).toThrow('without a passphrase');
 });
 
-test('a signer must trust its own key, and a machine that only restores needs none', () => {
+test('a signer must trust its own key, and a host that only restores needs no key', () => {
   expect(() => signing(`keyFile: key, trusted: ['${theirs.publicKey}']`)).toThrow(OPENSSH_PUBLIC);
   expect(signing('keyFile: key, trusted: [keys.pub]').key!.read()).toContain('OPENSSH');
   expect(signing(`keyFile: gone, trusted: [keys.pub]`, { uses: ['stores'] }).trusted).toHaveLength(2);
 });
 
-test('a file that cannot be read never turns the check off', () => {
+test('an unreadable file never disables signature verification', () => {
   expect(signing('trusted: [missing.pub]', { uses: ['etcd'] }).trusted).toEqual([join(folder, 'missing.pub')]);
 });
 
-test('a credential of systemd is found by its name', () => {
+test('a systemd credential is found by its name', () => {
   writeFileSync(join(folder, 'signing-key'), OPENSSH_KEY, { mode: 0o600 });
   expect(signing('', { env: { CREDENTIALS_DIRECTORY: folder } }).key!.origin).toBe('credential signing-key');
 });

@@ -1,4 +1,4 @@
-/** Builds the configuration of signatures. */
+/** Builds the signing configuration. */
 import { createPublicKey } from 'node:crypto';
 import { publicKeyLine, RAW_KEY_LENGTH } from '../ssh-fields.ts';
 import { readFailure } from './files.ts';
@@ -11,18 +11,18 @@ type Signing = Values<typeof SIGNING_OPTIONS>['signing'];
 
 export function buildSigning(section: Section, { key, trusted: listed }: Signing): Signing {
   const trusted = trustedKeys(section, listed);
-  // A machine that only restores may have the same file, but not the key.
+  // A host that only restores may have the same configuration file, but not the key.
   if (section.context.uses.includes('daemon') && trusted.length > 0 && key !== undefined) {
     const own = attempt(() => publicLineOf(key.read()));
     if (own !== undefined && !trusted.includes(own))
       section.problem('signing.trusted', 'the public key of signing.key as well', {
-        suggestion: `add '${own}', otherwise the backups of this machine do not count`,
+        suggestion: `add '${own}', otherwise the backups of this host are not trusted`,
       });
   }
   return { key, trusted };
 }
 
-/** A file that cannot be read stays in the list: it matches no key, while an empty list would trust every backup. */
+/** An unreadable file stays in the list: it matches no key, whereas an empty list would trust every backup. */
 function trustedKeys(section: Section, listed: readonly string[] = []): readonly string[] {
   const { files, uses } = section.context;
   const keys = listed.flatMap((item) => {
@@ -33,7 +33,7 @@ function trustedKeys(section: Section, listed: readonly string[] = []): readonly
       if (!uses.includes('stores')) return [item];
       if (error instanceof UnusableKey) section.problem('signing.trusted', `${error.message}, in ${item}`);
       else
-        section.problem('signing.trusted', 'readable files with public keys', {
+        section.problem('signing.trusted', 'readable public key files', {
           value: JSON.stringify(item),
           suggestion: readFailure(error),
         });
@@ -47,7 +47,7 @@ function publicLineOf(text: string): string {
   return publicKeyLine(createPublicKey(parsePrivateKey(text)).export({ type: 'spki', format: 'der' }).subarray(-RAW_KEY_LENGTH));
 }
 
-/** A key that cannot be used is reported already. */
+/** An unusable key has already been reported. */
 function attempt(work: () => string): string | undefined {
   try {
     return work();

@@ -4,7 +4,7 @@ import { AZURE_STORE_OPTIONS, LOCAL_STORE_OPTIONS, S3_STORE_OPTIONS } from './op
 import type { Section } from './section.ts';
 
 export interface LocalStoreConfig extends ReturnType<typeof buildLocalStore> {
-  /** Only in the configuration of a job of the daemon: why it must not touch this store. */
+  /** Why a daemon job must not touch this store. Set only in the configuration of such a job. */
   readonly closed?: string;
 }
 export interface S3StoreConfig extends ReturnType<typeof buildS3Store> {}
@@ -29,7 +29,7 @@ function buildS3Store(name: string, section: Section) {
   const { env } = section.context;
   const onAmazon = endpoint === undefined && ['AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'].every((variable) => (env[variable] ?? '') === '');
   const wrong = onAmazon ? checkAmazonBucket(bucket) : undefined;
-  if (wrong !== undefined) section.problem('bucket', `${wrong}, or an endpoint that is not Amazon's`);
+  if (wrong !== undefined) section.problem('bucket', `${wrong}, or the endpoint of a service other than Amazon S3`);
   section.allowOnlyIf(store.encryption === 'sse-kms', 'kmsKeyId', 'encryption: sse-kms as well');
   for (const path of ['customerKey', 'customerKeyFile']) section.allowOnlyIf(isSseC, path, 'encryption: sse-c as well');
   if (isSseC && store.customerKey === undefined) section.problem('encryption', 'customerKeyFile as well for sse-c');
@@ -42,7 +42,7 @@ function buildS3Store(name: string, section: Section) {
 
 function buildAzureStore(name: string, section: Section) {
   const store = { ...section.values(AZURE_STORE_OPTIONS), type: 'azure' as const, name };
-  // `accountKey`, `sasToken` and `connectionString` exclude each other.
+  // `accountKey`, `sasToken` and `connectionString` are mutually exclusive.
   const logins = (['accountKey', 'sasToken', 'connectionString'] as const).filter((path) => store[path] !== undefined);
   if (logins.length > 1) section.problem(logins[1]!, `only one of ${logins.join(' and ')}`);
   const { env } = section.context;

@@ -9,13 +9,13 @@ import type { ConfigProblem } from './problems.ts';
 export const DEFAULT_FILE = '/etc/etcd-warden/config.yaml';
 
 export interface ChosenFile {
-  /** Absolute. */
+  /** An absolute path. */
   readonly path: string;
-  /** Undefined if the file is unreadable, which is already reported. */
+  /** Undefined if the file is unreadable, which has already been reported. */
   readonly text: string | undefined;
 }
 
-/** `--config`, else `ETCD_WARDEN_CONFIG`, else {@link DEFAULT_FILE} if it exists and no flag names a cluster or store. */
+/** Uses `--config`, else `ETCD_WARDEN_CONFIG`, else {@link DEFAULT_FILE} if it exists and no flag specifies a cluster or store. */
 export function chooseFile(
   flags: Flags,
   env: Environment,

@@ -47,7 +47,7 @@ describe('cron expressions', () => {
     expect(checkCron(expression, 'UTC', NOW)).toBeUndefined();
   });
 
-  test('fault 61: an interval that never matches is rejected when the configuration is read', () => {
+  test('an expression that never matches is rejected when the configuration is loaded', () => {
     expect(checkCron('0 0 30 2 *', 'UTC', NOW)).toMatch(/never runs/);
     expect(checkCron('0 0 31 4,6,9,11 *', 'UTC', NOW)).toMatch(/never runs/);
   });
@@ -98,7 +98,7 @@ describe('cron expressions', () => {
     ['America/Havana', '2026-11-01'],
     ['Australia/Lord_Howe', '2026-10-04'],
     ['Africa/Cairo', '2027-04-30'],
-  ])('in %s a change of the clock on %s skips no fixed time', (timeZone, date) => {
+  ])('in %s, the clock change on %s skips no fixed time', (timeZone, date) => {
     const formatter = new Intl.DateTimeFormat('en-CA', { timeZone, dateStyle: 'short' });
     const from = Date.parse(date) - 86_400_000;
     expect(offset(new Date(from), timeZone)).not.toBe(offset(new Date(from + 3 * 86_400_000), timeZone));
@@ -118,7 +118,7 @@ describe('cron expressions', () => {
     expect(process.memoryUsage().heapUsed - before).toBeLessThan(10 * 2 ** 20);
   });
 
-  test('time zones are names of the IANA database', () => {
+  test('time zones are IANA names', () => {
     expect(['UTC', 'Europe/Berlin', 'America/Argentina/Buenos_Aires', 'Etc/GMT+5'].every((zone) => isTimeZone(zone, NOW))).toBe(true);
     expect(['Europe/Berln', 'CEST!', '', '+01:00', 'Mars/Olympus'].some((zone) => isTimeZone(zone, NOW))).toBe(false);
   });
@@ -128,7 +128,7 @@ describe('node-cron as an independent oracle', () => {
   beforeEach(() => void vi.useFakeTimers({ toFake: ['Date'] }));
   afterEach(() => void vi.useRealTimers());
 
-  test('accepts the same expressions, and computes the same next run without a change of the clock', () => {
+  test('accepts the same expressions, and computes the same next run unless the clock changes', () => {
     let agreed = 0;
     fc.assert(
       fc.property(
@@ -140,7 +140,7 @@ describe('node-cron as an independent oracle', () => {
           if (checkCron(expression, timeZone, now) !== undefined) return;
           expect(nodeCron.validate(expression)).toBe(true);
           const ours = new Cron(expression, { timezone: timeZone, mode: '5-part', paused: true }).nextRun(now)!;
-          // After a change of the clock croner runs a skipped time late, and node-cron drops it.
+          // After a clock change, croner runs a skipped time late, and node-cron drops it.
           if (offset(now, timeZone) !== offset(ours, timeZone) || changesNear(ours, timeZone) || changesNear(now, timeZone)) return;
           const task = nodeCron.createTask(expression, () => {}, { timezone: timeZone });
           expect(task.getNextRuns(1)[0]).toEqual(ours);

@@ -1,6 +1,6 @@
 /**
- * Cron expressions. Only those are valid that crontab(5), croner and node-cron interpret alike, so that an expression from
- * another program keeps its meaning.
+ * Cron expressions. Only expressions that crontab(5), croner and node-cron interpret alike are valid, so that an
+ * expression from another tool keeps its meaning.
  */
 import { Cron } from 'croner';
 
@@ -23,9 +23,9 @@ export function checkCron(expression: string, timeZone: string, now: Date): stri
   if (!plain.every((field) => FIELD.test(field) && !/\/0+(?:,|$)/.test(field))) {
     return 'a cron expression of numbers, names of months and weekdays, *, ranges, steps and lists (no L, W, # or ?, no * inside a list)';
   }
-  // With both, crontab(5) and croner run on days that match one of them, but node-cron only on days that match both.
+  // If both are set, crontab(5) and croner run on days that match either, but node-cron only on days that match both.
   if (five[2] !== '*' && five[4] !== '*') return 'a cron expression with * for day of month or for weekday';
-  // Sunday is 0 and 7, so programs disagree whether `sun-sun` is one day or the whole week.
+  // Sunday is both 0 and 7, so implementations disagree on whether `sun-sun` is one day or the whole week.
   if (/(?:^|,)(?:sun|0?0)-(?:sun|0?7)/i.test(five[4]!)) return 'a cron expression with * instead of a range from Sunday to Sunday';
   let next: Date | null;
   try {
@@ -38,7 +38,7 @@ export function checkCron(expression: string, timeZone: string, now: Date): stri
 
 export function isTimeZone(name: string, now: Date): boolean {
   try {
-    // Intl also accepts offsets such as `+01:00`, which have no summer time. croner checks the name only in nextRun.
+    // Intl also accepts offsets such as `+01:00`, which have no daylight saving time. croner checks the name only in nextRun.
     return /^[A-Za-z][A-Za-z0-9_+\-/]*$/.test(name) && cron('0 0 * * *', name).nextRun(now) !== null;
   } catch {
     return false;
@@ -46,8 +46,9 @@ export function isTimeZone(name: string, now: Date): boolean {
 }
 
 /**
- * The shortest and the longest time between two runs, without changes of the clock. Computed from the fields: a schedule
- * for every minute of office hours has 2400 runs before its first weekend, so asking croner for each run would be slow.
+ * Returns the shortest and the longest interval between two runs, ignoring clock changes. It is computed from the
+ * fields: a schedule for every minute of office hours has 2400 runs before its first weekend, so calling croner for
+ * each run would be slow.
  */
 export function runGaps(expression: string, now: Date): { shortestMs: number; longestMs: number } {
   const fields = expression.trim().split(/\s+/);
@@ -79,7 +80,7 @@ export function runGaps(expression: string, now: Date): { shortestMs: number; lo
   return { shortestMs: shortest * 1000, longestMs: longest * 1000 };
 }
 
-/** The numbers that match a field, in ascending order. */
+/** Returns the numbers that match a field, in ascending order. */
 function expand(field: string, low: number, high: number): number[] {
   const numbers = new Set<number>();
   for (const item of field.split(',')) {
@@ -97,13 +98,13 @@ export interface Runs {
   latest(ms: number): number | undefined;
 }
 
-/** The time from one run to the next. */
+/** The interval from one run to the next. */
 interface Gap {
   readonly fromMs: number;
   readonly toMs: number;
 }
 
-/** The daemon asks again and again for the same times, for each cluster. */
+/** The daemon queries the same times repeatedly, for each cluster. */
 const KNOWN_GAPS = 4;
 
 export function runsOf(expression: string, timeZone: string): Runs {
@@ -125,7 +126,10 @@ export function runsOf(expression: string, timeZone: string): Runs {
   return { next: (ms) => finite(gapAt(ms).toMs), latest: (ms) => finite(gapAt(ms).fromMs) };
 }
 
-/** croner's patterns have an entry for each year up to 9999, which is 80 KB, and the daemon has five schedules for each cluster. */
+/**
+ * Only the last pattern is cached. A croner pattern has an entry for each year up to 9999, which takes 80 KB, and the
+ * daemon has five schedules per cluster.
+ */
 let last: { readonly name: string; readonly pattern: Cron } | undefined;
 
 function cron(expression: string, timeZone: string): Cron {
@@ -137,7 +141,8 @@ function cron(expression: string, timeZone: string): Cron {
 function patternOf(expression: string, timeZone: string): Cron {
   // A time zone makes croner create an Intl formatter, which delays every command by 30 ms. UTC needs none.
   const zone = timeZone === 'UTC' ? { utcOffset: 0 } : { timezone: timeZone };
-  // As in cron, a change of the clock neither skips nor repeats the fixed times of `30 2,14 * * *`. An expression for every hour is an interval.
+  // As in cron, a clock change neither skips nor repeats the fixed times of `30 2,14 * * *`. An expression that matches
+  // every hour is an interval.
   const everyHour = expand(expression.trim().split(/\s+/).at(-4) ?? '', 0, 23).length === 24;
   const fixedTimeRule = everyHour ? 'single-value' : 'no-wildcard';
   return new Cron(expression.trim(), { ...zone, mode: '5-or-6-parts', fixedTimeRule, paused: true });

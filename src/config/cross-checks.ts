@@ -1,4 +1,4 @@
-/** Checks that need the whole configuration: places of stores, flags and variables without effect, access to the file. */
+/** Checks that need the whole configuration: store locations, flags and environment variables without effect, and file permissions. */
 import { command } from '../quote.ts';
 import { azureEndpoint } from './address.ts';
 import { DEFAULT_FILE, type ChosenFile } from './choose-file.ts';
@@ -33,21 +33,21 @@ export function checkWithFile(
 ): void {
   const { problems, flags, env, warnings } = loading;
   const origin: Origin = { kind: 'file', path: file.path, line: 0 };
-  // An error of the same part is the reason.
+  // An earlier error in the same part already explains the problem.
   const isFaulty = (part: RegExp): boolean => problems.some(({ path }) => part.test(path));
   if (content.clusters.size === 0 && watched === undefined && !isFaulty(/^(clusters?|watch)\b/i))
     problems.push({
       path: 'clusters',
       origin,
       expected: 'at least one cluster, such as "main: {endpoints: [https://10.0.0.1:2379]}"',
-      suggestion: 'or set `watch: true`, to watch the clusters that others back up into the stores',
+      suggestion: 'or set `watch: true` to watch the clusters that other processes back up to the stores',
     });
   const [unused] = [...content.daemon.given].filter(([path]) => path.startsWith(WATCHED));
   if (unused !== undefined && watched === undefined)
     problems.push({ path: unused[0], origin: unused[1].origin, expected: '`watch: true` as well' });
   if (content.stores.size === 0 && Object.keys(stores).length === 0 && !isFaulty(/^stores?\b/i))
     problems.push({ path: 'stores', origin, expected: 'at least one store, such as "local: {type: local, path: /var/backups/etcd}"' });
-  // A watched cluster has no name here.
+  // Watched clusters are not named in the configuration.
   if (cluster !== undefined && !Object.hasOwn(clusters, cluster.name) && watched === undefined) {
     const names = Object.keys(clusters);
     problems.push({
@@ -64,7 +64,7 @@ export function checkWithFile(
     problems.push({ path: `--${name}`, origin: { kind: 'flag', name }, expected, suggestion });
   };
   const ignored: string[] = [];
-  // The flags of object stores apply to a store that --to or --from names by its address.
+  // Object store flags apply to a store that --to or --from specifies by address.
   const adHoc = Object.values(stores).filter((store) => !content.stores.has(store.name));
   const scopes = OBJECT_STORES.filter((type) => adHoc.every((store) => store.type !== type));
   const allowed = loading.overFile.map(flagName);
@@ -74,12 +74,12 @@ export function checkWithFile(
     for (const name of names.flags) if (!allowed.includes(name)) refuse(name, `set the option in the file${alternative}`);
     ignored.push(...names.variables);
   }
-  if (flags[INSECURE_TRANSPORT] !== undefined) refuse('insecure-transport', 'write http:// or https:// before the endpoints in the file');
+  if (flags[INSECURE_TRANSPORT] !== undefined) refuse('insecure-transport', 'prefix the endpoints in the file with http:// or https://');
   ignored.push(...['to', 'from'].map(envNameOfFlag).filter((name) => (env[name] ?? '') !== ''));
-  for (const name of ignored) warnings.push(`${name} is ignored, because there is a configuration file`);
+  for (const name of ignored) warnings.push(`${name} is ignored because there is a configuration file`);
 }
 
-/** Reports flags of object stores without such a store. */
+/** Reports object store flags that are given without such a store. */
 export function checkWithoutFile(loading: Loading, stores: Config['stores']): void {
   for (const type of OBJECT_STORES) {
     if (Object.values(stores).some((store) => store.type === type)) continue;
@@ -89,14 +89,14 @@ export function checkWithoutFile(loading: Loading, stores: Config['stores']): vo
   }
 }
 
-/** The state folder may be deleted at any time, but changes may be in no store yet. */
+/** The state directory may be deleted at any time, but the change log may not have been uploaded yet. */
 export function warnOfPlaces({ warnings }: Loading, clusters: Config['clusters'], stateDir: string): void {
   for (const { name, changes } of Object.values(clusters))
     if (changes.keepMs !== undefined && `${changes.folder ?? ''}/`.startsWith(`${stateDir}/`))
-      warnings.push(`clusters.${name}.changes.folder: choose a folder outside of stateDir, which is only a cache`);
+      warnings.push(`clusters.${name}.changes.folder: choose a directory outside of stateDir, which is only a cache`);
 }
 
-/** With two names for one place, one copy would count as two. */
+/** With two names for one location, one copy would count as two. */
 function checkPlaces(content: FileContent, stores: Config['stores'], problems: ConfigProblem[]): void {
   const seen = new Map<string, string>();
   for (const store of Object.values(stores)) {
@@ -104,7 +104,11 @@ function checkPlaces(content: FileContent, stores: Config['stores'], problems: C
     const other = seen.get(place);
     const section = content.stores.get(store.name);
     if (other !== undefined && section !== undefined)
-      problems.push({ path: `stores.${store.name}`, origin: section.origin, expected: `another place than that of stores.${other}` });
+      problems.push({
+        path: `stores.${store.name}`,
+        origin: section.origin,
+        expected: `a location that differs from that of stores.${other}`,
+      });
     seen.set(place, store.name);
   }
 }
@@ -117,7 +121,7 @@ function placeOf(store: StoreConfig): string {
   return `azure ${account ?? ''} ${store.container}/${store.prefix}`;
 }
 
-/** Reports a file that contains secrets and that other users can read. */
+/** Reports a configuration file that contains secrets and is world-readable. */
 export function checkFileAccess(loading: Loading, path: string, secrets: readonly Entry[]): void {
   const facts = loading.files.stat(path);
   if (facts === undefined || (facts.mode & 0o004) === 0) return;
@@ -130,13 +134,13 @@ export function checkFileAccess(loading: Loading, path: string, secrets: readonl
   });
 }
 
-/** Variables of etcdctl 3.4 to 3.7 that are not in the table of options. */
+/** Environment variables of etcdctl 3.4 to 3.7 that are not in the option table. */
 const ETCDCTL_VARIABLES =
   'API AUTH_JWT_TOKEN DEBUG DISCOVERY_SRV DISCOVERY_SRV_NAME HEX INSECURE_DISCOVERY INSECURE_TRANSPORT KEEPALIVE_TIME KEEPALIVE_TIMEOUT MAX_RECV_BYTES MAX_REQUEST_BYTES WATCH_KEY WATCH_RANGE_END WRITE_OUT'
     .split(' ')
     .map((name) => `ETCDCTL_${name}`);
 
-/** Warns of mistyped variables, which would have no effect. */
+/** Warns about misspelled environment variables, which would have no effect. */
 export function warnOfTypos(loading: Loading, fileless: boolean): void {
   const ours = [
     ...Object.values(OPTIONS).flatMap((options) => options.flatMap((option) => envName(option) ?? [])),
@@ -146,7 +150,7 @@ export function warnOfTypos(loading: Loading, fileless: boolean): void {
   if (fileless) warnOfNear(loading, 'ETCDCTL_', [...OPTIONS.cluster.flatMap(({ etcdctl }) => etcdctl ?? []), ...ETCDCTL_VARIABLES]);
 }
 
-/** Ignores names that resemble no known one: other programs of this project have their own variables. */
+/** Ignores names that resemble no known name, because other tools of this project have their own environment variables. */
 function warnOfNear(loading: Loading, prefix: string, names: readonly string[]): void {
   const known = new Set(names);
   const words = [...known].map((name) => name.slice(prefix.length));

@@ -1,4 +1,4 @@
-/** Writes docs/configuration.md, which `config docs` prints too. */
+/** Generates docs/configuration.md, which `config docs` also prints. */
 import { placeholder } from './flags.ts';
 import { envName, flagName, type Option } from './option.ts';
 import { OPTIONS } from './options.ts';
@@ -13,30 +13,30 @@ Start with the example \`config/etcd-warden.yaml\`. Then check it:
     etcd-warden config check     # lists every error
     etcd-warden config print     # shows every value and its origin, but no secrets
 
-## Which file
+## Configuration file and precedence
 
-etcd-warden reads \`--config PATH\`, else \`ETCD_WARDEN_CONFIG\`, else \`/etc/etcd-warden/config.yaml\`. It ignores that last file if you give \`--endpoints\`, \`--to\` or \`--from\`. Without a file, flags and variables describe one cluster and one store:
+etcd-warden reads \`--config PATH\`, else \`ETCD_WARDEN_CONFIG\`, else \`/etc/etcd-warden/config.yaml\`. It ignores the default file if you pass \`--endpoints\`, \`--to\` or \`--from\`. Without a file, flags and environment variables describe one cluster and one store:
 
     etcd-warden backup --endpoints https://10.0.0.1:2379 --cacert ca.pem --cert client.pem --key client-key.pem --to /var/backups/etcd
     etcd-warden list --from s3://etcd-backups/production
 
-Flags override variables, variables override the file, and the file overrides defaults. The variable of \`--log-level\` is \`ETCD_WARDEN_LOG_LEVEL\`, and so on.
+Flags override environment variables, environment variables override the file, and the file overrides defaults. The environment variable for \`--log-level\` is \`ETCD_WARDEN_LOG_LEVEL\`, and so on.
 
-With a file, \`--cluster NAME\` chooses one of its clusters. Flags of clusters and stores are then errors, and their variables are ignored with a warning. Only \`compact\`, \`defrag\`, \`disarm\` and \`member\` accept \`--no-coordinate\` and the flags of \`maintenance\`.
+With a file, \`--cluster NAME\` selects one of its clusters. Cluster and store flags are then errors, and their environment variables are ignored with a warning. Only \`compact\`, \`defrag\`, \`disarm\` and \`member\` accept \`--no-coordinate\` and the \`maintenance\` flags.
 
-\`--to\` and \`--from\` choose the store: a configured name, a path, \`s3://BUCKET/PREFIX\` or \`azure://CONTAINER/PREFIX\`. Without a file, a single word is a folder. For \`copy\`, \`--from\` is the source and \`--to\` the destination; elsewhere they mean the same.
+\`--to\` and \`--from\` select the store: a configured name, a path, \`s3://BUCKET/PREFIX\` or \`azure://CONTAINER/PREFIX\`. Without a file, a single word is a directory. For \`copy\`, \`--from\` is the source and \`--to\` the destination; elsewhere they mean the same.
 
-## Flags and variables of etcdctl
+## etcdctl flags and environment variables
 
-Flags may stand before or after the command, and \`--flag=true\` and \`--flag=false\` work for every switch, as with etcdctl. The variables of etcdctl work only without a configuration file.
+Flags can come before or after the command, and \`--flag=true\` and \`--flag=false\` work for every boolean flag, as with etcdctl. The etcdctl environment variables apply only without a configuration file.
 
 | etcdctl | etcd-warden |
 |---|---|
 | \`--endpoints\`, \`--cacert\`, \`--cert\`, \`--key\`, \`--dial-timeout\`, \`--command-timeout\`, \`--insecure-skip-tls-verify\`, \`--insecure-transport\` | the same |
 | \`--user\` | the same, but without a password. \`ETCDCTL_USER\` may be \`user:password\` |
-| \`--password\` | \`--password-file\` or \`ETCDCTL_PASSWORD\`, because every user of the machine can read a command line |
+| \`--password\` | \`--password-file\` or \`ETCDCTL_PASSWORD\`, because every user on the host can read the command line |
 | \`--auth-jwt-token\` | not supported: use a password or a client certificate |
-| \`--discovery-srv\`, \`--discovery-srv-name\`, \`--insecure-discovery\` | not supported: give one member with \`--endpoints\`, and etcd-warden finds the others |
+| \`--discovery-srv\`, \`--discovery-srv-name\`, \`--insecure-discovery\` | not supported: pass one member with \`--endpoints\`, and etcd-warden discovers the others |
 | \`--write-out\`, \`--hex\` | \`--json\` |
 | \`--debug\` | \`--log-level debug\` |
 | \`--keepalive-time\`, \`--keepalive-timeout\`, \`--max-recv-bytes\`, \`--max-request-bytes\` | not needed |
@@ -45,28 +45,28 @@ Flags may stand before or after the command, and \`--flag=true\` and \`--flag=fa
 
 | value | examples and rules |
 |---|---|
-| duration | \`500ms\`, \`30s\`, \`5m\`, \`6h\`, \`1d12h\`, \`2w\`. Case matters |
+| duration | \`500ms\`, \`30s\`, \`5m\`, \`6h\`, \`1d12h\`, \`2w\`. Units are case-sensitive |
 | size | \`8GiB\` (powers of 1024), \`500MB\` (powers of 1000), or a number of bytes |
-| cron | \`30 2 * * *\`: minute, hour, day of month, month, weekday; or \`off\`. Give either a day of month or a weekday. \`@daily\`, \`@hourly\` and \`@every 6h\` work too, but not \`L\`, \`W\`, \`#\` and \`?\`. Six fields start with seconds, for tests |
-| zone | \`Europe/Berlin\`. If a clock change skips a fixed time, the run follows right after it. If the time comes twice, it runs once |
+| cron | \`30 2 * * *\`: minute, hour, day of month, month, weekday; or \`off\`. Specify a day of month or a weekday, not both. \`@daily\`, \`@hourly\` and \`@every 6h\` work too, but not \`L\`, \`W\`, \`#\` and \`?\`. With six fields, the first is seconds, which is meant for tests |
+| zone | \`Europe/Berlin\`. If a clock change skips a fixed time, the job runs right after the change. If the time occurs twice, the job runs once |
 | list | a YAML list, or \`a,b\`, also on several lines. A flag can be repeated |
-| path | relative to the folder of the configuration file; in flags and variables to the working directory |
-| file | a path, or \`credential:NAME\` for a credential of systemd (\`LoadCredential=\`) |
-| name | the name of a cluster or store: 1 to 40 lower-case letters, digits and hyphens. Object keys contain it: backups stay with the old name after a renaming |
+| path | relative to the directory of the configuration file; in flags and environment variables, relative to the working directory |
+| file | a path, or \`credential:NAME\` for a systemd credential (\`LoadCredential=\`) |
+| name | the name of a cluster or store: 1 to 40 lower-case letters, digits and hyphens. The name is part of object keys, so existing backups stay under the old name after a rename |
 
-Files may be UTF-8, or UTF-16 with a byte order mark, as PowerShell writes them. YAML anchors and aliases work. Tags, merge keys (\`<<\`) and several documents in one file do not.
+Files may be UTF-8, or UTF-16 with a byte order mark, as PowerShell writes them. YAML anchors and aliases work. Tags, merge keys (\`<<\`) and multiple documents in one file are not supported.
 
 ## Secrets
 
-Give a secret \`X\` in one of these ways:
+Provide a secret \`X\` in one of these ways:
 
-* a file: \`XFile: PATH\`, or its flag or variable
-* the variable of \`X\`, such as \`ETCD_WARDEN_PASSWORD\`
+* a file: \`XFile: PATH\`, or its flag or environment variable
+* the environment variable for \`X\`, such as \`ETCD_WARDEN_PASSWORD\`
 * \`X: env:NAME\` or \`X: credential:NAME\` in the configuration file
 * \`X: TEXT\` in the configuration file, if other users cannot read it (\`chmod 600\`)
-* nothing, but a systemd credential with the name below. \`main.etcd-password\` is only for the cluster \`main\`
+* a systemd credential with the name listed below, which needs no configuration. \`main.etcd-password\` applies only to the cluster \`main\`
 
-etcd-warden reads a secret again for each use, so you can change it at any time. Line breaks at both ends are ignored, and spaces too, except in passwords.
+etcd-warden re-reads a secret for each use, so you can rotate it at any time. Leading and trailing line breaks are ignored. So are leading and trailing spaces, except in passwords.
 
 | secret | credential |
 |---|---|
@@ -99,16 +99,16 @@ function watchedSection(): string {
   const names = WATCHED_OPTIONS.map(({ path }) => `\`${path.slice(WATCHED.length)}\``);
   return `## \`watched\`
 
-With \`watch: true\`, these options of \`clusters.NAME\` also exist in \`watched\`, for all clusters that are only in the stores: ${names.join(', ')}.
+With \`watch: true\`, these options of \`clusters.NAME\` can also be set under \`watched\`, where they apply to all clusters that are known only from the stores: ${names.join(', ')}.
 
-There, both schedules are \`off\` by default, and \`backup.maxAge\` follows from the last backups of each cluster ([watch.md](watch.md)).
+There, both schedules are \`off\` by default, and \`backup.maxAge\` is derived from the recent backups of each cluster ([watch.md](watch.md)).
 `;
 }
 
 function section(title: string, options: readonly Option[]): string {
   const secrets = new Set(options.filter(({ format }) => format === 'secret').map(({ path }) => path));
   const rows = options.filter(({ path }) => !secrets.has(path.replace(/File$/, '')) || secrets.has(path)).map(row);
-  return [`## ${title}\n`, '| option | value | default | flag | meaning |', '|---|---|---|---|---|', ...rows, ''].join('\n');
+  return [`## ${title}\n`, '| option | value | default | flag | description |', '|---|---|---|---|---|', ...rows, ''].join('\n');
 }
 
 function row(option: Option): string {

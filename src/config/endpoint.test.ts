@@ -19,12 +19,12 @@ describe('client addresses', () => {
     expect(check(address)).toEqual([canonical]);
   });
 
-  test('typographic quotes are named, and left out in the suggestion', () => {
+  test('typographic quotes are reported, and omitted from the suggestion', () => {
     const meant = { suggestion: 'did you mean http://10.0.0.1:2379?' };
     expect(() => check('“http://10.0.0.1:2379”')).toThrow(expect.objectContaining(meant));
   });
 
-  test('the clients of etcd accept every address that the configuration accepts', () => {
+  test('the etcd client accepts every address that the configuration accepts', () => {
     const hosts = ['10.0.0.1', '[10.0.0.1]', '999.0.0.1', 'a_b', '[::1]', '[fe80::1%eth0]', '[::1', 'a..b', '[abc]', '[1.2.3]', '-', 'ü'];
     for (const host of hosts)
       for (const port of [':2379', ':0', ':443', ':70000', ''])

@@ -1,17 +1,17 @@
-/** Parses client addresses of members, configured or advertised ones. */
+/** Parses the client URLs of members, whether configured or advertised. */
 import { isIPv6 } from 'node:net';
 
 export interface Endpoint {
   /** `http://host:port` or `https://host:port`. */
   readonly url: string;
   readonly secure: boolean;
-  /** Without brackets. */
+  /** An IPv6 address is given without brackets. */
   readonly host: string;
   readonly port: number;
 }
 
 export interface BadEndpoint {
-  /** Follows the words "the address". Contains no user and no password. */
+  /** Completes a sentence that starts with "the address". Never contains a user name or password. */
   readonly wrong: string;
   readonly meant?: string;
 }
@@ -27,12 +27,12 @@ export function readEndpoint(address: string, secureByDefault: boolean): Endpoin
   if (/^unixs?:/i.test(trimmed)) return { wrong: "is a Unix socket; use the member's TCP address" };
   if (scheme !== undefined && scheme !== 'http' && scheme !== 'https')
     return { wrong: `has the scheme ${scheme}://, not http:// or https://` };
-  if (trimmed.includes(',')) return { wrong: 'contains several addresses; write each one as an item of the list' };
+  if (trimmed.includes(',')) return { wrong: 'contains several addresses; write each one as a separate list item' };
   const rest = scheme === undefined ? trimmed : trimmed.slice(scheme.length + 3);
   if (/^[^/?#]*@/.test(rest)) return { wrong: 'contains a user or a password; use the options user and passwordFile' };
   // kubeadm used to write IPv4 addresses in brackets, which URL does not accept.
   const plain = rest.replace(/^\[(\d+\.\d+\.\d+\.\d+)\]/, '$1').replace(/\/+$/, '');
-  // `::1:2379` is a valid address too, but its end is meant as the port.
+  // `::1:2379` is a valid address too, but its last part is meant as the port.
   const [, bare = '', itsPort = ''] = /^(.+):(\d{5}|2379)$/.exec(plain) ?? [];
   const meant = isIPv6(bare) ? `[${bare}]:${itsPort}` : isIPv6(plain) ? `[${plain}]:${DEFAULT_PORT}` : undefined;
   if (meant !== undefined) return { wrong: 'is an IPv6 address without brackets', meant: `${prefix(scheme)}${meant}` };
@@ -42,7 +42,7 @@ export function readEndpoint(address: string, secureByDefault: boolean): Endpoin
   const secure = url.protocol === 'https:';
   // URL drops the default ports 80 and 443, so only the text shows whether there was a port.
   const port = url.port !== '' ? Number(url.port) : /^[^/?#]*:0*(?:80|443)(?![^/?#])/.test(plain) ? (secure ? 443 : 80) : DEFAULT_PORT;
-  if (port === 0) return { wrong: 'has the port 0' };
+  if (port === 0) return { wrong: 'has port 0' };
   if ((url.pathname !== '/' && url.pathname !== '') || url.search !== '' || url.hash !== '')
     return { wrong: 'must end after the port', meant: `${prefix(scheme)}${url.hostname}:${port}` };
   return { url: `${url.protocol}//${url.hostname}:${port}`, secure, host: url.hostname.replace(/^\[|\]$/g, ''), port };
@@ -52,7 +52,7 @@ export function hasScheme(address: string): boolean {
   return SCHEME.test(address.trim());
 }
 
-/** A configured address needs a port, an advertised one does not. */
+/** A configured address needs a port, but an advertised one does not. */
 export function hasPort(address: string): boolean {
   return /:\d+\/*$/.test(address.trim());
 }

@@ -1,11 +1,11 @@
 /**
- * Files that a machine of the control plane needs besides etcd's data: certificates and their keys,
- * the key that encrypts Secrets, the server token, manifests and kubeconfigs.
+ * Files that a control plane node needs besides the etcd data: certificates and their keys, the key that encrypts
+ * Secrets, the server token, Kubernetes manifests and kubeconfigs.
  */
 
 /**
- * Words for `backup.files`. kubeadm keeps everything in one constant folder. RKE2 and k3s also have
- * a data directory, of which only the parts without etcd, images and snapshots are named.
+ * Presets for `backup.files`. kubeadm keeps everything in one fixed directory. RKE2 and k3s also have a data directory,
+ * of which only the parts without etcd data, images and snapshots are included.
  */
 export const FILE_SETS: Readonly<Record<string, readonly string[]>> = {
   kubeadm: ['/etc/kubernetes'],
@@ -18,7 +18,7 @@ function rancherPaths(name: string): readonly string[] {
   return [`/etc/rancher/${name}`, ...['token', 'tls', 'cred', 'manifests'].map((part) => `${server}/${part}`)];
 }
 
-/** The paths of `backup.files`, without words and repetitions. */
+/** Returns the paths of `backup.files`, with presets expanded and duplicates removed. */
 export function pathsOfFiles(files: readonly string[]): readonly string[] {
   return [...new Set(files.flatMap((each) => FILE_SETS[each] ?? [each]))];
 }

@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 
 export interface FileAccess {
-  /** @throws the error of node:fs. */
+  /** @throws the node:fs error */
   read(path: string): string;
   /** Undefined if the path does not exist or is not accessible. */
   stat(path: string): FileFacts | undefined;
@@ -16,13 +16,13 @@ export interface FileFacts {
   readonly mode: number;
 }
 
-/** A longer file is the wrong one. */
+/** A larger file is certainly the wrong one. */
 const LONGEST_FILE = 1024 * 1024;
 
 export const realFiles: FileAccess = {
   read(path) {
     const { size } = statSync(path);
-    if (size > LONGEST_FILE) throw new Error(`the file has ${size} bytes, which is too long for a configuration or a secret`);
+    if (size > LONGEST_FILE) throw new Error(`the file has ${size} bytes, which is too large for a configuration or a secret`);
     return toUtf8(readFileSync(path)).toString();
   },
   stat(path) {
@@ -38,28 +38,29 @@ export const realFiles: FileAccess = {
 const REASONS: Readonly<Record<string, string>> = {
   ENOENT: 'there is no such file',
   ENOTDIR: 'there is no such file',
-  EACCES: 'this user may not read the file',
-  EPERM: 'this user may not read the file',
-  EISDIR: 'it is a folder',
+  EACCES: 'this user has no permission to read the file',
+  EPERM: 'this user has no permission to read the file',
+  EISDIR: 'it is a directory',
 };
 
 /**
- * Converts a text file that Windows saved to plain UTF-8. PowerShell's `>` and `Out-File` write UTF-16, and editors put a
- * byte order mark before UTF-8. Bytes without a mark stay unchanged.
+ * Converts a text file that was saved on Windows to plain UTF-8. PowerShell's `>` and `Out-File` write UTF-16, and
+ * editors put a byte order mark before UTF-8. Bytes without a mark are returned unchanged.
  */
 export function toUtf8(bytes: Buffer): Buffer {
   const [first, second, third] = bytes;
   if (first === 0xef && second === 0xbb && third === 0xbf) return bytes.subarray(3);
   const littleEndian = first === 0xff && second === 0xfe;
   if (!littleEndian && !(first === 0xfe && second === 0xff)) return bytes;
-  // An odd byte at the end is dropped. swap16 changes its buffer, so it gets a copy.
+  // A trailing odd byte is dropped. swap16 works in place, so it gets a copy.
   const letters = Buffer.from(bytes.subarray(2, bytes.length - (bytes.length % 2)));
   return Buffer.from((littleEndian ? letters : letters.swap16()).toString('utf16le'));
 }
 
 /**
- * Reads a file of certificates, in PEM or DER, as PEM.
- * @throws the error of the file, or one that says that it has no certificate: OpenSSL would ignore that, and trust no server
+ * Reads a PEM or DER certificate file and returns it as PEM.
+ * @throws the file system error, or an error if the file contains no certificate: OpenSSL would ignore that and trust
+ *   no server
  */
 export function readCertificates(path: string): string {
   const bytes = toUtf8(readFileSync(path));

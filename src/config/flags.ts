@@ -1,4 +1,4 @@
-/** The flags of the command line, in the form that commander expects. */
+/** The command-line flags, in the form that commander expects. */
 import { STORE_ADDRESSES } from './address.ts';
 import { envName, envNameOfFlag, flagName, type FormatName, type Option } from './option.ts';
 import { OPTIONS } from './options.ts';
@@ -7,9 +7,9 @@ import { FORMATS } from './formats.ts';
 export type FlagScope = 'call' | 'daemon' | 'cluster' | 'store';
 
 export interface FlagOption {
-  /** Without dashes. */
+  /** The name without leading dashes. */
   readonly name: string;
-  /** Name in commander's `opts()`. */
+  /** The key in commander's `opts()`. */
   readonly key: string;
   /** `--schedule <cron>` or `--no-discover`. */
   readonly flags: string;
@@ -19,13 +19,13 @@ export interface FlagOption {
   readonly env: string | undefined;
 }
 
-/** Flags that choose the configuration, the cluster and the store. */
+/** Flags that select the configuration, the cluster and the store. */
 const CALL_FLAGS: readonly { name: string; argument: string; description: string; repeatable?: true }[] = [
   { name: 'config', argument: 'path', description: 'configuration file (default: /etc/etcd-warden/config.yaml if it exists)' },
   {
     name: 'cluster',
     argument: 'name',
-    description: 'name of the cluster in the configuration file; without a file, a name for the cluster (default: default)',
+    description: 'name of a cluster in the configuration file; without a file, the name to give the cluster (default: default)',
   },
   {
     name: 'to',
@@ -33,7 +33,7 @@ const CALL_FLAGS: readonly { name: string; argument: string; description: string
     description: `store: a configured name, ${STORE_ADDRESSES}`,
     repeatable: true,
   },
-  { name: 'from', argument: 'store', description: 'the same as --to; for copy: the store to copy from', repeatable: true },
+  { name: 'from', argument: 'store', description: 'same as --to; for copy, the source store', repeatable: true },
 ];
 
 export function flagOptions(scope: FlagScope): readonly FlagOption[] {
@@ -65,7 +65,7 @@ export function flagOptions(scope: FlagScope): readonly FlagOption[] {
   });
 }
 
-/** commander's rule for the names in `opts()`. */
+/** Converts a flag name to its key in commander's `opts()`. */
 export function camelCase(flag: string): string {
   return flag.replaceAll(/-([a-z0-9])/g, (_, letter: string) => letter.toUpperCase());
 }

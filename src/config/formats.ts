@@ -1,4 +1,4 @@
-/** Parses and checks the values of options. */
+/** Parses and validates option values. */
 import { join, resolve } from 'node:path';
 import { checkBucket, checkContainer, isBlobAddress, NAME, NAME_EXPECTED, normalizePrefix } from './address.ts';
 import { checkCron, isTimeZone } from './cron.ts';
@@ -22,7 +22,7 @@ import {
   type History,
 } from './units.ts';
 
-/** An invalid value. */
+/** Thrown for an invalid value. */
 export class BadValue extends Error {
   readonly expected: string;
   readonly suggestion: string | undefined;
@@ -37,9 +37,9 @@ export class BadValue extends Error {
 
 export interface FormatContext {
   readonly now: Date;
-  /** For relative paths. */
+  /** The base directory for relative paths. */
   readonly folder: string;
-  /** systemd's folder for credentials. */
+  /** The systemd credentials directory. */
   readonly credentials: string;
   readonly origin?: Origin;
 }
@@ -47,9 +47,12 @@ export interface FormatContext {
 export interface Format {
   /** Follows the word "expected". */
   readonly expected: string;
-  /** Converts a text to the type of the option. Returns an invalid text unchanged, and `check` then refuses it. */
+  /** Converts a string to the type of the option. An invalid string is returned unchanged, so that `check` rejects it. */
   coerce?(text: string): unknown;
-  /** @returns the final value. @throws BadValue */
+  /**
+   * @returns the final value
+   * @throws BadValue
+   */
   check(value: unknown, option: Option, context: FormatContext): unknown;
   /** Converts the final value back for `config print`. */
   print?(value: unknown): unknown;
@@ -59,8 +62,8 @@ const MEMBERS = ['leader', 'follower', 'learner'];
 const HISTORY = 'a number of revisions such as 10000, or a duration such as 10m';
 const MEMBERS_OF_CLUSTER = 'members such as m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380';
 const ENDPOINTS = 'client addresses such as https://10.0.0.1:2379';
-const PUBLIC_KEYS = 'a list of public ed25519 keys (ssh-ed25519 AAAA…), or of files with them';
-const PATHS = `a list of paths such as /etc/kubernetes/pki, or of the words ${Object.keys(FILE_SETS).join(', ')}`;
+const PUBLIC_KEYS = 'a list of ed25519 public keys (ssh-ed25519 AAAA…) or public key files';
+const PATHS = `a list of paths such as /etc/kubernetes/pki, or the presets ${Object.keys(FILE_SETS).join(', ')}`;
 
 const CRON = textFormat('a cron expression of five fields (minute hour day month weekday), or off', (given, { now }) => {
   if (given === 'off') return given;
@@ -71,10 +74,10 @@ const CRON = textFormat('a cron expression of five fields (minute hour day month
 });
 
 export const FORMATS: Readonly<Record<FormatName, Format>> = {
-  text: textFormat('a text', (text) => text),
-  secret: textFormat('a text, env:NAME, file:PATH or credential:NAME', (text) => text),
+  text: textFormat('a string', (text) => text),
+  secret: textFormat('a string, env:NAME, file:PATH or credential:NAME', (text) => text),
   choice: {
-    expected: 'one of a few words',
+    expected: 'one of the allowed values',
     check(value, { choices = [] }) {
       if (typeof value === 'string' && choices.includes(value)) return value;
       throw new BadValue(oneOf(choices), typeof value === 'string' ? didYouMean(closest(value, choices)) : undefined);
@@ -113,7 +116,7 @@ export const FORMATS: Readonly<Record<FormatName, Format>> = {
     print: (value) => (value === 0 ? 0 : formatBytesExact(value as number)),
   },
   cron: CRON,
-  /** A cron expression too, beside the option `…Length`. */
+  /** A window is a cron expression, combined with the option `…Length`. */
   window: CRON,
   timezone: textFormat(
     'a time zone such as UTC or Europe/Berlin',
@@ -131,7 +134,7 @@ export const FORMATS: Readonly<Record<FormatName, Format>> = {
   ),
   endpoints: {
     expected: ENDPOINTS,
-    // An env file of Docker keeps the quotes around a value. etcdctl removes them too.
+    // A Docker env file keeps the quotes around a value. etcdctl removes them too.
     coerce: (text) => splitList(text.replaceAll('"', '')),
     // As in etcdctl, a repeated address is not an error.
     check: (value) => [...new Set(checkItems(split(value), ENDPOINTS, checkEndpoint, 1))],
@@ -142,21 +145,21 @@ export const FORMATS: Readonly<Record<FormatName, Format>> = {
     (text) => didYouMean(closest(text, MEMBERS)),
   ),
   url: textFormat(
-    'an address such as https://s3.example.org',
+    'a URL such as https://s3.example.org',
     (text) => (/^https?:\/\//i.test(text) && (URL.parse(text)?.hostname ?? '') !== '' ? text.replace(/\/+$/, '') : undefined),
     (text) => (/^[\w.-]+(:\d+)?$/.test(text) ? `did you mean https://${text}?` : undefined),
   ),
-  file: textFormat('the path of a file, or credential:NAME', (text, context) => {
+  file: textFormat('a file path, or credential:NAME', (text, context) => {
     const name = /^credential:(.*)$/s.exec(text)?.[1];
-    if (name === undefined) return checkPath(text, 'the path of a file', context);
+    if (name === undefined) return checkPath(text, 'a file path', context);
     if (!/^[A-Za-z0-9._-]+$/.test(name) || /^\.+$/.test(name))
       throw new BadValue('credential:NAME with the name of a file in the credentials directory');
     return join(context.credentials, name);
   }),
-  folder: textFormat('the path of a folder', (text, context) => checkPath(text, 'the path of a folder', context)),
+  folder: textFormat('a directory path', (text, context) => checkPath(text, 'a directory path', context)),
   names: listFormat('a list of names', checkName, 1),
   hosts: listFormat('a list of host names', checkHost, 0),
-  recipients: listFormat('a list of public keys of age (age1…)', checkRecipient, 0),
+  recipients: listFormat('a list of age public keys (age1…)', checkRecipient, 0),
   'public-keys': {
     expected: PUBLIC_KEYS,
     coerce: splitList,
@@ -173,45 +176,45 @@ export const FORMATS: Readonly<Record<FormatName, Format>> = {
     coerce: splitList,
     check: (value) => checkItems(value, MEMBERS_OF_CLUSTER, (item) => item, 1).join(','),
   },
-  bucket: textFormat('the name of a bucket', (text) => {
+  bucket: textFormat('a bucket name', (text) => {
     const wrong = checkBucket(text);
     if (wrong === undefined) return text;
-    throw new BadValue(wrong, text.startsWith('s3://') ? 'write `bucket` and `prefix` separately' : undefined);
+    throw new BadValue(wrong, text.startsWith('s3://') ? 'set `bucket` and `prefix` separately' : undefined);
   }),
-  container: textFormat('the name of a container', (text) => {
+  container: textFormat('a container name', (text) => {
     const wrong = checkContainer(text);
     if (wrong === undefined) return text;
     if (isBlobAddress(text) || /^azure:/i.test(text))
-      throw new BadValue(wrong, 'write `container`, `prefix` and `account` separately, and a SAS token into its own file (`sasTokenFile`)');
+      throw new BadValue(wrong, 'set `container`, `prefix` and `account` separately, and put a SAS token in its own file (`sasTokenFile`)');
     throw new BadValue(wrong, checkContainer(text.toLowerCase()) === undefined ? didYouMean(text.toLowerCase()) : undefined);
   }),
   prefix: {
     expected: 'a prefix',
     check(value) {
-      if (typeof value !== 'string') throw new BadValue('a text');
+      if (typeof value !== 'string') throw new BadValue('a string');
       const result = normalizePrefix(value);
       if ('kind' in result) throw new BadValue(result.expected, result.suggestion);
       return result.prefix;
     },
   },
   'key-prefix': textFormat(
-    'a prefix of etcd keys in ASCII characters that ends with a slash',
+    'an etcd key prefix of ASCII characters that ends with a slash',
     (text) => (/^[\x21-\x7e]{1,200}\/$/.test(text) ? text : undefined),
     (text) => (/^[\x21-\x7e]{1,200}$/.test(text) ? `did you mean ${text}/?` : undefined),
   ),
   user: {
     ...textFormat('a user name without a password', (text, { origin }) => {
-      // In ETCDCTL_USER the password is already removed, so a remaining colon belongs to the name.
+      // The password has already been removed from ETCDCTL_USER, so a remaining colon is part of the name.
       const fromEtcdctl = origin?.kind === 'environment' && origin.name === 'ETCDCTL_USER';
       if (!text.includes(':') || fromEtcdctl) return text;
-      throw new BadValue('a user name without a password', 'use passwordFile (--password-file), or the variable ETCDCTL_USER');
+      throw new BadValue('a user name without a password', 'use passwordFile (--password-file), or the environment variable ETCDCTL_USER');
     }),
     // The text after a colon may still be a password.
     print: (value) => String(value).replace(/:.*/s, ':********'),
   },
 };
 
-/** @param read returns undefined for an invalid text, or throws a more precise error */
+/** @param read returns undefined for an invalid string, or throws a more precise error */
 function textFormat(
   expected: string,
   read: (text: string, context: FormatContext) => string | undefined,
@@ -264,12 +267,12 @@ function listFormat(expected: string, check: (item: string) => string, atLeast: 
   };
 }
 
-/** Splits `a,b` from a flag, a variable or a text in the file. Templates add line ends. */
+/** Splits `a,b` from a flag, an environment variable or a string in the file. Templates add line breaks. */
 function splitList(text: string): string[] {
   return text.split(/[,\r\n]+/);
 }
 
-/** For items that contain no blanks: splits those of a list too. */
+/** Also splits the individual items of a list. Use it only for items that cannot contain whitespace. */
 function split(value: unknown): unknown {
   return Array.isArray(value) ? value.flatMap((item: unknown) => (typeof item === 'string' ? item.split(/[\s,]+/) : [item])) : value;
 }
@@ -284,7 +287,7 @@ function checkItems(value: unknown, expected: string, check: (item: string) => s
   });
 }
 
-/** @returns the address in its usual spelling, without a scheme if `text` has none */
+/** @returns the address in its canonical form, without a scheme if `text` has none */
 function checkEndpoint(text: string): string {
   const endpoint = readEndpoint(text, false);
   if ('wrong' in endpoint) throw new BadValue(ENDPOINTS, didYouMean(endpoint.meant) ?? `the address ${endpoint.wrong}`);
@@ -306,33 +309,33 @@ function checkHost(text: string): string {
 function checkRecipient(text: string): string {
   if (/^AGE-SECRET-KEY-/i.test(text))
     throw new BadValue(
-      'public keys of age (age1…), not the private one',
-      'store the private key in encryption.identityFile, and get its public key from `age-keygen -y`',
+      'age public keys (age1…), not a private key',
+      'store the private key in encryption.identityFile, and get its public key with `age-keygen -y`',
     );
-  if (text.startsWith('ssh-')) throw new BadValue('public keys of age (age1…), not of ssh', 'create a key with `age-keygen`');
-  if (!isRecipient(text)) throw new BadValue('complete public keys of age (age1…) without typing errors');
+  if (text.startsWith('ssh-')) throw new BadValue('age public keys (age1…), not SSH keys', 'create a key with `age-keygen`');
+  if (!isRecipient(text)) throw new BadValue('complete age public keys (age1…) without typos');
   return text;
 }
 
-/** @returns the key as `ssh-ed25519 AAAA…`, or the path of a file */
+/** @returns the key as `ssh-ed25519 AAAA…`, or a file path */
 function checkPublicKey(text: string, context: FormatContext): string {
   const name = /^credential:([A-Za-z0-9._-]+)$/.exec(text)?.[1];
   if (name !== undefined && !/^\.+$/.test(name)) return join(context.credentials, name);
   if (!/^-----BEGIN|(?:^|\s)(?:sk-)?(?:ssh|ecdsa)-\S+\s/.test(text)) {
-    // The long part alone is the usual half of a copied line.
-    if (/^AAAA[A-Za-z0-9+/=]{40,}$/.test(text)) throw new BadValue(PUBLIC_KEYS, 'copy the whole line, which begins with ssh-ed25519');
+    // A common mistake is to copy only the base64 part of the line.
+    if (/^AAAA[A-Za-z0-9+/=]{40,}$/.test(text)) throw new BadValue(PUBLIC_KEYS, 'copy the whole line, which starts with ssh-ed25519');
     return checkPath(text, PUBLIC_KEYS, context);
   }
   try {
     const [key = '', ...others] = parsePublicKeys(text);
-    if (others.length > 0) throw new BadValue(`${PUBLIC_KEYS}, each as an entry of its own`);
+    if (others.length > 0) throw new BadValue(`${PUBLIC_KEYS}, each as a separate list item`);
     return key;
   } catch (error) {
     throw error instanceof UnusableKey ? new BadValue(error.message) : error;
   }
 }
 
-/** A path without a slash is more often a mistyped word. */
+/** A value without a slash is more likely a misspelled preset than a path. */
 function checkFiles(text: string, context: FormatContext): string {
   const word = text.toLowerCase();
   if (Object.hasOwn(FILE_SETS, word)) return word;
@@ -343,6 +346,6 @@ function checkFiles(text: string, context: FormatContext): string {
 function checkPath(text: string, expected: string, { folder }: FormatContext): string {
   if (/\p{Cc}/u.test(text)) throw new BadValue(`${expected} without control characters`);
   if (text.startsWith('~')) throw new BadValue(`${expected} without ~, which only a shell expands`);
-  if (/^[a-z0-9]+:\/\//i.test(text)) throw new BadValue(`${expected}, not an address`);
+  if (/^[a-z0-9]+:\/\//i.test(text)) throw new BadValue(`${expected}, not a URL`);
   return resolve(folder, text);
 }

@@ -1,14 +1,14 @@
-/** Collects the values of options from the file, the variables and the flags. */
+/** Collects option values from the file, environment variables and flags. */
 import { camelCase } from './flags.ts';
 import { envName, flagName, type Option, type RawValue } from './option.ts';
 import type { ConfigProblem } from './problems.ts';
 import type { Given, GivenValue } from './schema.ts';
 
-/** From commander's `opts()`, with names in camel case. */
+/** The result of commander's `opts()`, with names in camel case. */
 export type Flags = Readonly<Record<string, unknown>>;
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Flags override variables, and variables override the file and the variables of etcdctl. */
+/** Flags override environment variables, which override the file and the etcdctl environment variables. */
 export function mergeGiven(
   options: readonly Option[],
   sources: { file?: Given; etcdctl?: Given; env: Environment; flags: Flags },
@@ -17,7 +17,7 @@ export function mergeGiven(
   for (const option of options) {
     const variable = envName(option);
     const text = variable === undefined ? undefined : sources.env[variable];
-    // Compose files and systemd units use an empty variable for an unset one.
+    // Compose files and systemd units use an empty environment variable to mean unset.
     if (text !== undefined && text !== '') given.set(option.path, { value: text, origin: { kind: 'environment', name: variable! } });
     const flag = flagName(option);
     const value = flag === undefined ? undefined : flagValue(option, sources.flags[camelCase(flag)]);
@@ -26,7 +26,7 @@ export function mergeGiven(
   return given;
 }
 
-/** Names of the flags and variables that are set. */
+/** Returns the names of the flags and environment variables that are set. */
 export function givenNames(options: readonly Option[], env: Environment, flags: Flags): { flags: string[]; variables: string[] } {
   return {
     flags: options.flatMap((option) => {
@@ -49,7 +49,7 @@ function flagValue(option: Option, value: unknown): RawValue | undefined {
     : undefined;
 }
 
-/** Reads the variables of etcdctl. */
+/** Reads the etcdctl environment variables. */
 export function etcdctlGiven(
   options: readonly Option[],
   env: Environment,
@@ -69,23 +69,24 @@ export function etcdctlGiven(
         given.set('password', { value: password, origin });
         continue;
       }
-      warnings.push('ETCDCTL_USER contains a colon. Because ETCDCTL_PASSWORD is set, all of it is the name of the user, as in etcdctl');
+      warnings.push('ETCDCTL_USER contains a colon; because ETCDCTL_PASSWORD is set, the whole value is the user name, as in etcdctl');
     }
     const value = option.format === 'boolean' ? goBoolean(text) : text;
     given.set(option.path, { value, origin });
   }
   if ((env['ETCDCTL_AUTH_JWT_TOKEN'] ?? '') !== '')
     warnings.push(
-      'ETCDCTL_AUTH_JWT_TOKEN is ignored: log in with ETCDCTL_USER and ETCDCTL_PASSWORD, or with a client certificate (ETCDCTL_CERT and ETCDCTL_KEY)',
+      'ETCDCTL_AUTH_JWT_TOKEN is ignored: authenticate with ETCDCTL_USER and ETCDCTL_PASSWORD, or with a client certificate (ETCDCTL_CERT and ETCDCTL_KEY)',
     );
   if ((env['ETCDCTL_DISCOVERY_SRV'] ?? '') === '') return given;
-  if (given.has('endpoints')) warnings.push('ETCDCTL_DISCOVERY_SRV is ignored: etcd-warden finds the members through ETCDCTL_ENDPOINTS');
+  if (given.has('endpoints'))
+    warnings.push('ETCDCTL_DISCOVERY_SRV is ignored: etcd-warden discovers the members through ETCDCTL_ENDPOINTS');
   else
     problems.push({
       path: 'endpoints',
       origin: { kind: 'environment', name: 'ETCDCTL_DISCOVERY_SRV' },
-      expected: 'endpoints, because discovery by DNS SRV records is not supported',
-      suggestion: 'set ETCDCTL_ENDPOINTS or --endpoints to one member, and etcd-warden finds the others',
+      expected: 'endpoints, because DNS SRV discovery is not supported',
+      suggestion: 'set ETCDCTL_ENDPOINTS or --endpoints to one member, and etcd-warden discovers the others',
     });
   return given;
 }
@@ -95,10 +96,10 @@ export function etcdctlForcesTls(env: Environment, flags: Flags): boolean {
   return (flags[INSECURE_TRANSPORT] ?? goBoolean(env['ETCDCTL_INSECURE_TRANSPORT'] ?? '')) === false;
 }
 
-/** Only for etcdctl's users. Other users write http:// or https:// in the address. */
+/** This flag exists only for compatibility with etcdctl. Otherwise, put http:// or https:// in the address. */
 export const INSECURE_TRANSPORT = 'insecureTransport';
 
-/** Parses what Go's strconv.ParseBool accepts. Returns other texts unchanged. */
+/** Parses what Go's strconv.ParseBool accepts. Other strings are returned unchanged. */
 export function goBoolean(text: string): boolean | string {
   if (/^(1|t|T|TRUE|true|True)$/.test(text)) return true;
   return /^(0|f|F|FALSE|false|False)$/.test(text) ? false : text;

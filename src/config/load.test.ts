@@ -8,7 +8,7 @@ import { ConfigError, type ConfigProblem } from './problems.ts';
 const FILE = '/etc/etcd-warden/config.yaml';
 const NOW = new Date('2026-11-22T10:00:00Z');
 
-/** A file system in memory. */
+/** An in-memory file system. */
 function files(content: Readonly<Record<string, string | { text: string; mode: number }>>): FileAccess {
   const get = (path: string): { text: string; mode: number } | undefined => {
     const file = Object.hasOwn(content, path) ? content[path] : undefined;
@@ -77,7 +77,7 @@ describe('lists and schedules, as templates write them', () => {
     expect(loadText(SIMPLE.replace('[https://10.0.0.1:2379]', text)).config.clusters['main']!.endpoints).toEqual(both);
   });
 
-  test('in flags and variables', () => {
+  test('in flags and environment variables', () => {
     for (const endpoints of [
       ['https://a:2379,', ' https://b:2379'],
       ['https://a:2379, https://b:2379,', 'https://a:2379'],
@@ -133,7 +133,7 @@ describe('a configuration file', () => {
     });
   });
 
-  test('is overridden by variables, and these by flags; each value has its origin', () => {
+  test('is overridden by environment variables, which are overridden by flags; each value has its origin', () => {
     const text = `${SIMPLE}log: {level: warn, format: json}\n`;
     const { config, origins } = loadText(text, {
       env: { ETCD_WARDEN_LOG_LEVEL: 'error', ETCD_WARDEN_LOG_FORMAT: 'text' },
@@ -148,14 +148,14 @@ describe('a configuration file', () => {
     });
   });
 
-  test('is ignored if a flag names the cluster or the store', () => {
+  test('is ignored if a flag specifies the cluster or the store', () => {
     const both = files({ [FILE]: 'nonsense' });
     for (const flags of [{ endpoints: 'a:2379' }, { to: '/x' }, { from: '/x' }])
       expect(load({ files: both, flags }).config.file).toBeUndefined();
     expect(() => load({ files: both })).toThrow(ConfigError);
   });
 
-  test('is that of --config, else of ETCD_WARDEN_CONFIG, else the default one', () => {
+  test('is taken from --config, else from ETCD_WARDEN_CONFIG, else from the default path', () => {
     const three = files({ '/srv/a.yaml': SIMPLE, '/b.yaml': SIMPLE, [FILE]: SIMPLE });
     const env = { ETCD_WARDEN_CONFIG: '/b.yaml' };
     expect(load({ files: three, env, flags: { config: 'a.yaml' } }).config.file).toBe('/srv/a.yaml');
@@ -187,10 +187,10 @@ describe('a configuration file', () => {
     expect(error.problems.map((problem) => problem.path)).toEqual(['--endpoints', '--keep-last']);
   });
 
-  test('makes etcd-warden ignore the variables of etcdctl and, with a warning, its own ones for clusters', () => {
+  test('makes etcd-warden ignore the etcdctl environment variables and, with a warning, its own cluster variables', () => {
     const { config, warnings } = loadText(SIMPLE, { env: { ETCDCTL_ENDPOINTS: 'x:1', ETCD_WARDEN_ENDPOINTS: 'y:1' } });
     expect(config.clusters['main']!.endpoints).toEqual(['https://10.0.0.1:2379']);
-    expect(warnings).toEqual(['ETCD_WARDEN_ENDPOINTS is ignored, because there is a configuration file']);
+    expect(warnings).toEqual(['ETCD_WARDEN_ENDPOINTS is ignored because there is a configuration file']);
   });
 
   test('lets --cluster choose one of its clusters', () => {
@@ -200,7 +200,7 @@ describe('a configuration file', () => {
     ]);
   });
 
-  test('may contain paths relative to its folder', () => {
+  test('may contain paths relative to its directory', () => {
     const { config } = loadText(SIMPLE.replace('/var/backups', 'backups'));
     expect(config.stores['local']).toMatchObject({ path: '/etc/etcd-warden/backups' });
   });
@@ -220,8 +220,8 @@ stores: {local: {type: local, path: /b}}
   });
 });
 
-describe('fault 76: a bad configuration', () => {
-  test('causes one message with all errors, their places and suggestions', () => {
+describe('an invalid configuration', () => {
+  test('causes one message with all errors, their locations and suggestions', () => {
     const text = `
 log: {levl: debug}
 clusters:
@@ -276,10 +276,10 @@ stores:
     ['clusters:\n\u3000main: {}\n', 'a space (U+3000)'],
     ['clusters:\n  main: {}\n  other：{}\n', 'a colon (U+FF1A)'],
     ['\u200bclusters: {}\n', 'nothing (U+200B)'],
-  ])('a copied character that looks like another one is named: %j', (text, looks) => {
+  ])('a pasted look-alike character is reported: %j', (text, looks) => {
     expect(problemsOf(text)[0]).toMatchObject({
       expected: `no character that only looks like ${looks}`,
-      suggestion: 'type this line anew',
+      suggestion: 'retype this line',
     });
   });
 
@@ -314,11 +314,11 @@ stores:
     expect(error.message).not.toContain('hunter2');
   });
 
-  test('a missing variable is an error', () => {
+  test('a missing environment variable is an error', () => {
     expect(problemsOf(withLines('user: root', 'password: env:NOT_THERE'))).toEqual([
       expect.objectContaining({
         path: 'clusters.main.password',
-        suggestion: 'the secret from environment NOT_THERE cannot be read: the variable is not set',
+        suggestion: 'the secret from environment NOT_THERE cannot be read: the environment variable is not set',
       }),
     ]);
   });
@@ -376,7 +376,7 @@ stores:
     expect(s3('kmsKeyId: a')).toEqual(['stores.offsite.kmsKeyId: encryption: sse-kms as well']);
   });
 
-  test('files are stored only with encryption; words stand for the files of a platform', () => {
+  test('files are stored only with encryption; presets stand for the files of a platform', () => {
     const key = 'age1lvyvwawkr0mcnnnncaghunadrqkmuf9e6507x9y920xxpp866cnql7dp2z';
     const encrypted = `encryption: {recipients: [${key}]}`;
     const backup = loadText(withLines('backup: {files: [Kubeadm, pki/ca.key, /etc/haproxy/, /etc/haproxy]}', encrypted)).config.clusters[
@@ -397,7 +397,7 @@ stores:
   test('a private age key among the recipients is refused and not shown', () => {
     const key = `AGE-SECRET-KEY-1${'Q'.repeat(58)}`;
     const error = failure(() => loadText(withLines(`encryption: {recipients: [${key}]}`)));
-    expect(error.message).toContain('not the private one');
+    expect(error.message).toContain('not a private key');
     expect(error.message).not.toContain('QQQ');
   });
 
@@ -463,7 +463,7 @@ describe('without a file', () => {
     expect(selected).toEqual({ cluster: undefined, from: ['local'], to: ['local'] });
   });
 
-  test("the variables of etcdctl work, but etcd-warden's own ones and flags override them", () => {
+  test("the etcdctl environment variables work, but etcd-warden's own variables and flags override them", () => {
     const env = {
       ETCDCTL_ENDPOINTS: '"https://a:2379", "b:2379/"',
       ETCDCTL_CACERT: '/ca',
@@ -485,26 +485,26 @@ describe('without a file', () => {
       requestTimeoutMs: 90_000,
     });
     expect(config.clusters['default']!.password!.read()).toBe('pa:ss');
-    expect(warnings).toEqual([expect.stringContaining('certificates are not checked')]);
+    expect(warnings).toEqual([expect.stringContaining('certificates are not verified')]);
     expect(load({ env: { ETCDCTL_USER: 'root', ETCDCTL_PASSWORD: 'secret' } }).config.clusters['default']!.password!.read()).toBe('secret');
     expect(
       load({ env: { ETCDCTL_ENDPOINTS: 'a:2379', ETCDCTL_INSECURE_TRANSPORT: 'false' } }).config.clusters['default']!.endpoints,
     ).toEqual(['https://a:2379']);
   });
 
-  test('with ETCDCTL_PASSWORD, all of ETCDCTL_USER is the name, and is not printed', () => {
+  test('with ETCDCTL_PASSWORD, all of ETCDCTL_USER is the user name, and it is masked when printed', () => {
     const loaded = load({ env: { ETCDCTL_USER: 'team:root', ETCDCTL_PASSWORD: 'secret' } });
     const { user, password } = loaded.config.clusters['default']!;
     expect([user, password!.read()]).toEqual(['team:root', 'secret']);
-    expect(loaded.warnings).toEqual([expect.stringContaining('all of it is the name of the user')]);
+    expect(loaded.warnings).toEqual([expect.stringContaining('the whole value is the user name')]);
     expect(printConfig(loaded)).toContain('user: team:********');
     // With the same password in both variables, the name ends at the colon.
     expect(load({ env: { ETCDCTL_USER: 'root:secret', ETCDCTL_PASSWORD: 'secret' } }).config.clusters['default']!.user).toBe('root');
   });
 
   test.each([
-    ['ETCDCTL_AUTH_JWT_TOKEN', 'eyJ', /is ignored: log in with ETCDCTL_USER/],
-    ['ETCDCTL_DISCOVERY_SRV', 'example.org', /is ignored: etcd-warden finds the members through ETCDCTL_ENDPOINTS/],
+    ['ETCDCTL_AUTH_JWT_TOKEN', 'eyJ', /is ignored: authenticate with ETCDCTL_USER/],
+    ['ETCDCTL_DISCOVERY_SRV', 'example.org', /is ignored: etcd-warden discovers the members through ETCDCTL_ENDPOINTS/],
     ['ETCDCTL_ENDPOINT', 'b:2379', /did you mean ETCDCTL_ENDPOINTS/],
   ])('%s has no effect and causes a warning', (name, value, reason) => {
     const { warnings } = load({ env: { ETCDCTL_ENDPOINTS: 'a:2379', [name]: value } });
@@ -512,12 +512,12 @@ describe('without a file', () => {
     expect(warnings[0]).not.toContain(value);
   });
 
-  test('the default endpoint is etcd on this machine', () => {
+  test('the default endpoint is etcd on this host', () => {
     expect(load({}).config.clusters['default']!.endpoints).toEqual(['http://127.0.0.1:2379']);
   });
 
-  test('discovery by DNS is refused with a clear message', () => {
-    expect(failure(() => load({ env: { ETCDCTL_DISCOVERY_SRV: 'example.org' } })).message).toMatch(/SRV records is not supported/);
+  test('DNS discovery is refused with a clear message', () => {
+    expect(failure(() => load({ env: { ETCDCTL_DISCOVERY_SRV: 'example.org' } })).message).toMatch(/SRV discovery is not supported/);
     expect(() => load({ env: { ETCDCTL_DISCOVERY_SRV: 'example.org' }, flags: { endpoints: 'a:2379' } })).not.toThrow();
   });
 
@@ -527,12 +527,12 @@ describe('without a file', () => {
     expect(error.message).not.toContain('hunter2');
   });
 
-  test('the name of the cluster is that of --cluster, else default', () => {
+  test('the cluster is named by --cluster, or else default', () => {
     expect(Object.keys(load({ flags: { cluster: 'prod' } }).config.clusters)).toEqual(['prod']);
     expect(failure(() => load({ flags: { cluster: 'Prod!' } })).problems[0]).toMatchObject({ path: '--cluster', value: '"Prod!"' });
   });
 
-  test('the flags and variables of stores apply to an s3:// address', () => {
+  test('store flags and environment variables apply to an s3:// address', () => {
     const { config } = load({
       flags: { to: 's3://my.bucket/etcd/', s3Endpoint: 'https://s3.example.org/' },
       env: { ETCD_WARDEN_S3_REGION: 'eu', ETCD_WARDEN_S3_ACCESS_KEY_ID: 'id', ETCD_WARDEN_S3_SECRET_ACCESS_KEY: 'env:not-a-reference' },
@@ -549,9 +549,9 @@ describe('without a file', () => {
     expect(store?.type === 's3' && store.secretAccessKey?.read()).toBe('env:not-a-reference');
   });
 
-  test("Amazon's rules for bucket names apply only on Amazon", () => {
+  test("Amazon's bucket naming rules apply only to Amazon S3", () => {
     const flags = { to: 's3://Team_A/etcd' };
-    expect(failure(() => load({ flags })).message).toContain("endpoint that is not Amazon's");
+    expect(failure(() => load({ flags })).message).toContain('endpoint of a service other than Amazon S3');
     for (const given of [
       { flags: { ...flags, s3Endpoint: 'https://ceph.example.org' } },
       { flags, env: { AWS_ENDPOINT_URL: 'https://ceph.example.org' } },
@@ -559,7 +559,7 @@ describe('without a file', () => {
       expect(load(given).config.stores['s3']).toMatchObject({ bucket: 'Team_A' });
   });
 
-  test('a container needs an account, which an address, a flag or a variable names', () => {
+  test('a container needs an account from its URL, a flag or an environment variable', () => {
     const flags = { to: 'azure://backups/etcd' };
     expect(failure(() => load({ flags })).problems).toEqual([
       expect.objectContaining({ expected: 'the name of the storage account', suggestion: 'add --azure-account' }),
@@ -575,7 +575,7 @@ describe('without a file', () => {
     });
   });
 
-  test('a login for Azure is checked, and never shown', () => {
+  test('Azure credentials are validated, and never shown', () => {
     const flags = { to: 'azure://backups/etcd', azureAccount: 'acme' };
     const key = Buffer.alloc(64, 'key').toString('base64');
     const refused = (env: Record<string, string>): string => failure(() => load({ flags, env })).message;
@@ -587,7 +587,7 @@ describe('without a file', () => {
     for (const text of [both, inAddress]) expect(text).not.toMatch(/hidden|a2V5/);
   });
 
-  test('a wrong flag is a usage error with the name of the flag', () => {
+  test('an invalid flag value is a usage error that names the flag', () => {
     const error = failure(() => load({ flags: { to: '/x', schedule: 'hourly', logLevel: 'inof' } }));
     expect(error.code).toBe('usage');
     expect(error.problems.map(({ path, suggestion }) => [path, suggestion])).toEqual([
@@ -600,7 +600,7 @@ describe('without a file', () => {
     expect(load({ flags: { endpoints: 'a:1' } }).config).toMatchObject({ stores: {}, clusters: { default: { backup: { stores: [] } } } });
   });
 
-  test('a flag for S3 without a bucket is a usage error', () => {
+  test('an S3 flag without a bucket is a usage error', () => {
     expect(failure(() => load({ flags: { to: '/x', s3Region: 'eu' } })).problems).toEqual([
       expect.objectContaining({ path: '--s3-region' }),
     ]);
@@ -609,13 +609,13 @@ describe('without a file', () => {
     ]);
   });
 
-  test('a mistyped variable causes a warning, a variable of another program does not', () => {
+  test('a misspelled environment variable causes a warning, but a variable of another tool does not', () => {
     expect(load({ env: { ETCD_WARDEN_ENDPOINT: 'x', ETCD_WARDEN_TOOLS_DIR: '/x' } }).warnings).toEqual([
       'ETCD_WARDEN_ENDPOINT is unknown; did you mean ETCD_WARDEN_ENDPOINTS?',
     ]);
   });
 
-  test('the default state folder is writable for the user', () => {
+  test('the default state directory is writable for the user', () => {
     expect(load({ uid: 1000, env: { HOME: '/home/me' } }).config.stateDir).toBe('/home/me/.local/state/etcd-warden');
     for (const unset of ['', 'state'])
       expect(load({ uid: 1000, env: { HOME: '/home/me', XDG_STATE_HOME: unset } }).config.stateDir).toBe(
@@ -628,7 +628,7 @@ describe('without a file', () => {
 });
 
 describe('--to and --from', () => {
-  test('choose another store', () => {
+  test('select a different store', () => {
     const { config, selected } = loadText(SIMPLE, { flags: { config: FILE, to: 'offsite' } });
     expect(selected).toMatchObject({ from: ['offsite'], to: ['offsite'] });
     expect(config.clusters['main']!.backup.stores).toEqual(['offsite']);
@@ -646,7 +646,7 @@ describe('--to and --from', () => {
     expect(config.clusters['main']!.backup.stores).toEqual(['local', 'offsite']);
   });
 
-  test('may be two folders', () => {
+  test('may be two directories', () => {
     const { config, selected } = load({ flags: { from: '/a', to: '/b' }, copy: true });
     expect(selected.from).toEqual(['local']);
     expect(selected.to).toEqual([expect.stringMatching(/^local-[0-9a-f]{6}$/)]);
@@ -658,7 +658,7 @@ describe('--to and --from', () => {
     expect(loadText(SIMPLE, { flags: { config: FILE, from: 's3://etcd-backups/prod' } }).selected.from).toEqual(['offsite']);
   });
 
-  test('give a store that is not configured a unique name, and always the same one', () => {
+  test('give an unconfigured store a unique and stable name', () => {
     const flags = { config: FILE, from: 'elsewhere/' };
     const { config, selected } = loadText(SIMPLE, { flags });
     expect(selected.from).toEqual([expect.stringMatching(/^local-[0-9a-f]{6}$/)]);
@@ -666,7 +666,7 @@ describe('--to and --from', () => {
     expect(config.stores[selected.from[0]!]).toMatchObject({ path: '/srv/elsewhere' });
   });
 
-  test('flags of maintenance override the file, but only for the chosen cluster', () => {
+  test('maintenance flags override the file, but only for the selected cluster', () => {
     const one = { coordinate: false, settle: '3s', config: FILE };
     const [only] = Object.values(loadText(SIMPLE, { flags: one, maintenanceFlags: true }).config.clusters);
     expect(only).toMatchObject({ coordinate: false, maintenance: { settleMs: 3_000 } });
@@ -679,7 +679,7 @@ describe('--to and --from', () => {
     ]);
   });
 
-  test('read a single word as a store with a configuration file, and as a folder without one', () => {
+  test('treat a single word as a store name with a configuration file, and as a directory without one', () => {
     expect(problemsOf(SIMPLE, { flags: { config: FILE, to: 'ofsite' } })).toEqual([
       expect.objectContaining({ path: '--to', suggestion: 'did you mean offsite?' }),
     ]);
@@ -700,7 +700,7 @@ describe('files and secrets that a command does not use', () => {
     expect(loadText(text, { uses: ['stores'] }).config.clusters['main']!.tls.caFile).toBe('/gone');
   });
 
-  test('may be missing: an unreadable heartbeat address stops no backup and no maintenance by hand', () => {
+  test('may be missing: an unreadable heartbeat URL prevents neither a manual backup nor manual maintenance', () => {
     const text = withLines('backup: {heartbeatUrlFile: /gone}');
     expect(problemsOf(text).map(({ path }) => path)).toEqual(['clusters.main.backup.heartbeatUrlFile']);
     expect(loadText(text, { uses: ['etcd', 'stores'] }).config.clusters['main']!.backup.heartbeatUrl?.origin).toBe('file /gone');
@@ -708,9 +708,11 @@ describe('files and secrets that a command does not use', () => {
 });
 
 describe('warnings', () => {
-  test('options of changes that record nothing, or in a folder that may be deleted', () => {
+  test('report change log options without effect, and a change log directory that may be deleted', () => {
     const warningsOf = (changes: string) => loadText(SIMPLE.replace('retention:', `changes: ${changes}\n    retention:`)).warnings;
-    expect(warningsOf('{every: 5s}')).toEqual(['clusters.main.changes.every: without changes.keep, no changes are recorded']);
+    expect(warningsOf('{every: 5s}')).toEqual([
+      'clusters.main.changes.every: has no effect without changes.keep, which enables the change log',
+    ]);
     // The Helm chart always sets the limit.
     expect(warningsOf('{limit: 512MiB}')).toEqual([]);
     expect(warningsOf('{keep: 7d, every: 5s, folder: /var/lib/etcd-warden-changes}')).toEqual([]);

@@ -1,4 +1,4 @@
-/** Loads the configuration from the file, the environment and the flags. Reports all errors at once. */
+/** Loads the configuration from the file, the environment and the flags. All errors are reported together. */
 import { dirname, isAbsolute, join } from 'node:path';
 import { NAME, NAME_EXPECTED } from './address.ts';
 import { buildCluster } from './build-cluster.ts';
@@ -21,14 +21,14 @@ import type { ClusterConfig, Config, StoreConfig } from './types.ts';
 import { readYaml, type FileContent, type FileSection } from './yaml-file.ts';
 
 export interface LoadInput {
-  /** From commander's `opts()`. Flags that are not options of the configuration are ignored. */
+  /** The result of commander's `opts()`. Flags that are not configuration options are ignored. */
   readonly flags?: Flags;
   readonly env?: Environment;
   readonly cwd?: string;
   readonly files?: FileAccess;
   readonly now?: Date;
   readonly uid?: number;
-  /** For the command `copy`, in which `--from` and `--to` differ. */
+  /** Set for the `copy` command, in which `--from` and `--to` differ. */
   readonly copy?: boolean;
   /** Accept the flags of {@link MAINTENANCE_FLAGS} with a configuration file. */
   readonly maintenanceFlags?: boolean;
@@ -44,9 +44,9 @@ export interface LoadedConfig {
   readonly origins: Readonly<Record<string, Origin>>;
   readonly warnings: readonly string[];
   readonly selected: {
-    /** From `--cluster`. */
+    /** The value of `--cluster`. */
     readonly cluster: string | undefined;
-    /** Names of the stores from `--from` and `--to`. Both lists are equal, except for `copy`. */
+    /** The store names from `--from` and `--to`. Both lists are equal, except for `copy`. */
     readonly from: readonly string[];
     readonly to: readonly string[];
   };
@@ -55,7 +55,7 @@ export interface LoadedConfig {
 /** Flags that override the file in `compact`, `defrag` and `disarm`: the right values for an emergency differ from those of the daemon. */
 const MAINTENANCE_FLAGS: readonly Option[] = OPTIONS.cluster.filter(({ path }) => path.startsWith('maintenance.') || path === 'coordinate');
 
-/** State that the steps of loading share. */
+/** State that the loading steps share. */
 interface Loading {
   readonly flags: Flags;
   /** Cluster options whose flags override the file. */
@@ -122,7 +122,7 @@ export function loadConfig(input: LoadInput = {}): LoadedConfig {
 function loadDaemon(loading: Loading, content: FileContent | undefined, uid: number): ReturnType<typeof buildDaemon> {
   const { env, flags } = loading;
   const given = mergeGiven(OPTIONS.daemon, { ...(content === undefined ? {} : { file: content.daemon.given }), env, flags });
-  // systemd sets this variable for StateDirectory=.
+  // systemd sets this environment variable for StateDirectory=.
   const state = (env['STATE_DIRECTORY'] ?? '').split(':')[0]!;
   if (state !== '' && !given.has('stateDir'))
     given.set('stateDir', { value: state, origin: { kind: 'environment', name: 'STATE_DIRECTORY' } });
@@ -134,7 +134,7 @@ function loadDaemon(loading: Loading, content: FileContent | undefined, uid: num
   return daemon;
 }
 
-/** The settings of every cluster that is only known from the stores. */
+/** Loads the settings for all clusters that are known only from the stores. */
 function loadWatched(loading: Loading, content: FileContent | undefined, stores: readonly string[]): ClusterConfig {
   const given = watchedGiven(content?.daemon.given ?? new Map());
   const section = openSection(loading, 'cluster', 'watched', given, { use: 'stores', fileless: false, stores, prefix: WATCHED });
@@ -162,7 +162,7 @@ function loadStore(loading: Loading, name: string, scope: StoreConfig['type'], g
   return store;
 }
 
-/** The name of a chosen store. A store that is not configured is added to `stores`. */
+/** Returns the name of a selected store. A store that is not configured is added to `stores`. */
 function chosenStore(
   loading: Loading,
   { address, origin }: StoreChoice,
@@ -189,7 +189,7 @@ function loadClusters(
 ): Record<string, ClusterConfig> {
   const clusters: Record<string, ClusterConfig> = {};
   const fileless = content === undefined;
-  // The destination of `copy` is not a store for backups.
+  // The destination of `copy` is not a backup store.
   const usual = chosen?.value ?? (fileless ? stores : [...content.stores.keys()]);
   for (const [name, section] of content?.clusters ?? [[named ?? 'default', filelessCluster(loading)]]) {
     const given = new Map(section.given);

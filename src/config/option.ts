@@ -42,62 +42,65 @@ export const LISTS: ReadonlySet<FormatName> = new Set([
   'initial-cluster',
 ]);
 
-/** A value from a file, a variable or a flag, before its format has parsed it. */
+/** A value from a file, an environment variable or a flag, before it is parsed. */
 export type RawValue = string | number | boolean | readonly string[];
 
 /** Where a value comes from. */
 export type Origin =
   | { readonly kind: 'default' }
-  /** Line and column count from 1. Line 0 = the whole file. */
+  /** Line and column start at 1. Line 0 means the whole file. */
   | { readonly kind: 'file'; readonly path: string; readonly line: number; readonly column?: number }
   | { readonly kind: 'environment'; readonly name: string }
-  /** A credential of systemd. */
+  /** A systemd credential. */
   | { readonly kind: 'credential'; readonly name: string }
-  /** Without the leading dashes. */
+  /** The name has no leading dashes. */
   | { readonly kind: 'flag'; readonly name: string };
 
 /**
- * Parts of the configuration that a command uses. Files and secrets of other parts may be missing: reading backups must
- * work after the certificates of the cluster are lost, and a wrong heartbeat address must not keep a command from a backup.
+ * The parts of the configuration that a command uses. Files and secrets of other parts may be missing: reading backups
+ * must work after the cluster's certificates are lost, and an invalid heartbeat URL must not prevent a manual backup.
  */
 export type Use = 'etcd' | 'stores' | 'daemon';
 
 export interface Option {
-  /** Inside its section (the top level, a cluster or a store), such as `backup.maxAge`. */
+  /** The path within its section (the top level, a cluster or a store), such as `backup.maxAge`. */
   readonly path: string;
   readonly format: FormatName;
-  /** As a user would write it. */
+  /** The default, as a user would write it. */
   readonly default?: RawValue;
   /** Describes a default that the code computes. */
   readonly computed?: string;
-  /** The code always finds a default while it loads the configuration. */
+  /** Loading always computes a default, so the value is never undefined. */
   readonly filled?: true;
-  /** Under NOSPACE etcd-warden ignores this default, but not a value that the user set. So `config print` must not print it as a set value. */
+  /**
+   * Under NOSPACE, etcd-warden ignores this default, but not a value that the user has set. `config print` must
+   * therefore not print it as a set value.
+   */
   readonly givesWay?: true;
   readonly choices?: readonly string[];
   /** Inclusive bounds, as a user would write them. */
   readonly min?: string;
   readonly max?: string;
   readonly doc: string;
-  /** Describes the flag `--no-…` of a boolean that is true by default. */
+  /** Describes the `--no-…` flag of a boolean that is true by default. */
   readonly negated?: string;
   readonly example?: string;
-  /** Without dashes. The name of the variable follows from it. */
+  /** The flag name without dashes. The name of the environment variable is derived from it. */
   readonly flag?: string;
-  /** Variable of an option without a flag. */
+  /** The environment variable of an option that has no flag. */
   readonly env?: string;
-  /** Placeholder for the value in --help, unless that of the format fits. */
+  /** The placeholder for the value in --help. Default: the placeholder of the format. */
   readonly argument?: string;
-  /** Variable of etcdctl that works without a configuration file. */
+  /** The etcdctl environment variable that sets this option when there is no configuration file. */
   readonly etcdctl?: string;
   readonly required?: true;
-  /** A missing file is no mistake in the configuration: the code that reads it reports it. */
+  /** A missing file is not a configuration error: the code that reads the file reports it. */
   readonly mayBeMissing?: true;
-  /** Checks the text of a secret. */
+  /** Validates the content of a secret. */
   readonly judge?: Judge;
-  /** Name of a secret among the credentials of systemd, unless it is that of the flag. */
+  /** The name of the secret's systemd credential. Default: the flag name. */
   readonly credential?: string;
-  /** The part of the configuration that needs a secret, unless it is that of its section. */
+  /** The part of the configuration that needs the secret. Default: that of its section. */
   readonly use?: Use;
 }
 
@@ -109,7 +112,7 @@ export function envNameOfFlag(flag: string): string {
   return `ETCD_WARDEN_${flag.toUpperCase().replaceAll('-', '_')}`;
 }
 
-/** A secret has no flag, because every user of the machine can read a command line. */
+/** A secret has no flag, because every user on the host can read the command line. */
 export function flagName(option: Option): string | undefined {
   return option.format === 'secret' ? undefined : option.flag;
 }

@@ -1,4 +1,4 @@
-/** Options of a cluster for the changes between its backups. */
+/** Cluster options for the change log. */
 import type { Option } from './option.ts';
 
 export const CHANGES_OPTIONS = [
@@ -7,7 +7,7 @@ export const CHANGES_OPTIONS = [
     format: 'duration',
     min: '1h',
     max: '365d',
-    doc: 'How far back any moment can be restored. The daemon then records every change of the cluster. Without this option it records none.',
+    doc: 'How far back point-in-time recovery reaches. Setting this makes the daemon record every change of the cluster in the change log. If unset, no changes are recorded.',
     example: '7d',
     flag: 'changes-keep',
   },
@@ -17,7 +17,7 @@ export const CHANGES_OPTIONS = [
     default: '20s',
     min: '1s',
     max: '1h',
-    doc: 'How often recorded changes go to the stores.',
+    doc: 'How often the change log is uploaded to the stores.',
     flag: 'changes-every',
   },
   {
@@ -26,7 +26,7 @@ export const CHANGES_OPTIONS = [
     default: '8MiB',
     min: '64KiB',
     max: '256MiB',
-    doc: 'Send them earlier when there are so many bytes.',
+    doc: 'Upload the change log early once this many bytes have accumulated.',
     flag: 'changes-size',
   },
   {
@@ -34,14 +34,14 @@ export const CHANGES_OPTIONS = [
     format: 'names',
     filled: true,
     computed: '`backup.stores`',
-    doc: 'Stores for the changes.',
+    doc: 'Stores for the change log.',
     example: '[offsite]',
   },
   {
     path: 'changes.folder',
     format: 'folder',
-    computed: '`stateDir` with `-changes` at its end',
-    doc: 'Local folder for changes that are not in the stores yet. Unlike `stateDir`, do not delete it. It holds keys and values in plain text, readable only by the owner.',
+    computed: '`stateDir` with the suffix `-changes`',
+    doc: 'Local directory for changes that have not been uploaded yet. Unlike `stateDir`, it must not be deleted. It holds keys and values in plaintext, readable only by the owner.',
     example: '/var/lib/etcd-warden-changes',
     flag: 'changes-folder',
   },
@@ -50,7 +50,7 @@ export const CHANGES_OPTIONS = [
     format: 'size',
     default: '10GiB',
     min: '64MiB',
-    doc: 'Longest content of this folder, for example while a store is down. Beyond it, the daemon stops recording until the stores have taken the changes, and then begins anew with a backup.',
+    doc: 'Size limit of the local change log directory, which grows while a store is down. At the limit, the daemon stops recording until the changes have been uploaded, and then starts over with a backup.',
     flag: 'changes-limit',
   },
 ] as const satisfies readonly Option[];

@@ -1,4 +1,4 @@
-/** Options of a cluster for restores and drills. */
+/** Cluster options for restores and drills. */
 import type { Option } from './option.ts';
 
 export const RESTORE_OPTIONS = [
@@ -13,7 +13,7 @@ export const RESTORE_OPTIONS = [
   {
     path: 'restore.dataDir',
     format: 'folder',
-    computed: '`dataDir`, else the usual one of the platform',
+    computed: "`dataDir`, else the platform's default",
     doc: 'Data directory of each restored member.',
   },
   {
@@ -28,15 +28,15 @@ export const RESTORE_OPTIONS = [
     format: 'choice',
     choices: ['auto', 'systemd', 'kubeadm', 'rke2', 'k3s', 'statefulset', 'plain'],
     default: 'auto',
-    doc: 'How etcd runs. This decides the steps before and after a restore. `auto`: detected on this machine.',
+    doc: 'How etcd is deployed. This determines the steps before and after a restore. `auto` detects the platform on this host.',
     flag: 'platform',
     argument: 'platform',
   },
   {
     path: 'restore.etcdVersion',
     format: 'text',
-    computed: 'the release that the backup comes from',
-    doc: 'Release of etcd that will use the restored data.',
+    computed: 'the etcd version that the backup was taken from',
+    doc: 'Version of etcd that will run on the restored data.',
     example: "'3.6'",
     flag: 'etcd-version',
     argument: 'version',
@@ -46,7 +46,7 @@ export const RESTORE_OPTIONS = [
     format: 'choice',
     choices: ['auto', 'native', 'etcdutl'],
     default: 'auto',
-    doc: "Program that writes the data directories. `auto`: the release's own etcdutl if it is found and supports the restore, otherwise etcd-warden (`native`).",
+    doc: 'Tool that writes the data directories. `auto` uses the etcdutl of that etcd release if it is found and supports the restore, otherwise etcd-warden (`native`).',
     flag: 'builder',
     argument: 'builder',
   },
@@ -54,7 +54,7 @@ export const RESTORE_OPTIONS = [
     path: 'restore.etcdutl',
     format: 'text',
     computed: '`etcdutl` on the PATH',
-    doc: 'Path of etcdutl, or of etcdctl for etcd 3.4.',
+    doc: 'Path to the etcdutl binary, or to etcdctl for etcd 3.4.',
     example: '/usr/local/bin/etcdutl',
     flag: 'etcdutl',
     argument: 'path',
@@ -63,7 +63,7 @@ export const RESTORE_OPTIONS = [
     path: 'drill.schedule',
     format: 'cron',
     default: '0 4 * * 0',
-    doc: 'When the daemon restores the newest backup of each store into a temporary etcd on this machine (docs/drill.md).',
+    doc: 'Schedule on which the daemon restores the newest backup of each store into a temporary etcd on this host (docs/drill.md).',
     flag: 'drill-schedule',
   },
   {
@@ -72,7 +72,7 @@ export const RESTORE_OPTIONS = [
     default: '15d',
     min: '1h',
     max: '3650d',
-    doc: '`/readyz` fails if the last successful drill of a store is older, unless `drill.schedule` is `off`.',
+    doc: '`/readyz` fails if the last successful drill of a store is older than this, unless `drill.schedule` is `off`.',
     flag: 'drill-max-age',
   },
   {
@@ -81,14 +81,14 @@ export const RESTORE_OPTIONS = [
     default: '1h',
     min: '1m',
     max: '24d',
-    doc: 'Time limit for the drill of one store.',
+    doc: 'Timeout for the drill of one store.',
     flag: 'drill-timeout',
   },
   {
     path: 'drill.etcd',
     format: 'text',
     computed: '`etcd` on the PATH',
-    doc: 'Path of the etcd to start. If this etcd cannot start on the backup, the drill counts as not done. Without any etcd, the drill only checks the restored files. `restore --from-data-dir` also uses it, to apply the log of a member.',
+    doc: 'Path to the etcd binary for drills. If this binary cannot start on the backup, the drill counts as not done. Without any etcd binary, the drill only checks the restored files. `restore --from-data-dir` also uses it, to replay the WAL of a member.',
     example: '/usr/local/bin/etcd',
     flag: 'drill-etcd',
     argument: 'path',
@@ -97,15 +97,21 @@ export const RESTORE_OPTIONS = [
     path: 'drill.folder',
     format: 'folder',
     computed: '`stateDir`',
-    doc: 'Folder of the temporary etcd. It needs space for twice the database.',
+    doc: 'Directory for the temporary etcd of a drill. It needs free space for twice the database size.',
     flag: 'drill-folder',
   },
   {
     path: 'drill.sharedDisk',
     format: 'boolean',
     default: false,
-    doc: 'Allow drills on the disk of another etcd. They slow that etcd down, which can cause elections.',
+    doc: 'Allow drills on a disk that another etcd uses. Drills slow that etcd down, which can cause leader elections.',
     flag: 'drill-shared-disk',
   },
-  { path: 'drill.sample', format: 'count', default: 100, doc: 'How many values to compare with the backup.', flag: 'drill-sample' },
+  {
+    path: 'drill.sample',
+    format: 'count',
+    default: 100,
+    doc: 'Number of values that a drill compares with the backup.',
+    flag: 'drill-sample',
+  },
 ] as const satisfies readonly Option[];

@@ -1,4 +1,4 @@
-/** Options of a cluster for signatures. */
+/** Cluster options for signing. */
 import { judgeSigningKey } from './judges.ts';
 import type { Option } from './option.ts';
 
@@ -8,14 +8,14 @@ export const SIGNING_OPTIONS = [
     format: 'secret',
     judge: judgeSigningKey,
     use: 'daemon',
-    doc: 'Private ed25519 key that signs each backup, from `ssh-keygen -t ed25519 -N ""` or in PEM (docs/signing.md). Only machines that take backups need it.',
+    doc: 'Private ed25519 key that signs each backup, generated with `ssh-keygen -t ed25519 -N ""` or in PEM format (docs/signing.md). Only hosts that take backups need it.',
     flag: 'signing-key',
   },
   {
     path: 'signing.trusted',
     format: 'public-keys',
     default: [],
-    doc: 'Public ed25519 keys, or files with them. Then only backups that one of them signed count for restores, drills and retention. Without a key, nothing is checked.',
+    doc: 'Trusted ed25519 public keys, or files that contain them. If set, only backups signed by one of these keys count for restores, drills and retention. If empty, signatures are not verified.',
     example: "['ssh-ed25519 AAAA…', /etc/etcd-warden/trusted.pub]",
     flag: 'signing-trusted',
   },

@@ -1,10 +1,10 @@
-/** Options of a store. */
+/** Store options. */
 import { judgeAccountKey, judgeConnectionString, judgeCustomerKey, judgeSas } from './judges.ts';
 import type { Option } from './option.ts';
 
 export const STORE_TYPES = ['local', 's3', 'azure'] as const;
 
-const TYPE = { path: 'type', format: 'choice', choices: STORE_TYPES, required: true, doc: 'Kind of the store.' } as const satisfies Option;
+const TYPE = { path: 'type', format: 'choice', choices: STORE_TYPES, required: true, doc: 'Type of the store.' } as const satisfies Option;
 
 export const LOCAL_STORE_OPTIONS = [
   TYPE,
@@ -12,26 +12,32 @@ export const LOCAL_STORE_OPTIONS = [
     path: 'path',
     format: 'folder',
     required: true,
-    doc: 'Folder for the backups. etcd-warden creates it if it is missing.',
+    doc: 'Directory for the backups. etcd-warden creates it if it is missing.',
     example: '/var/backups/etcd',
   },
 ] as const satisfies readonly Option[];
 
-/** How to reach an object store. */
+/** Connection options that all object stores share. */
 function reachOptions(type: 's3' | 'azure') {
   return [
     {
       path: 'caFile',
       format: 'file',
-      computed: 'the CAs of this machine',
-      doc: "PEM file with the CAs for the server's certificate.",
+      computed: 'the system CAs',
+      doc: "PEM file with the CA certificates that verify the server's certificate.",
       flag: `${type}-cacert`,
     },
-    { path: 'proxy', format: 'url', computed: '`HTTPS_PROXY`, `HTTP_PROXY`, `NO_PROXY`', doc: 'HTTP proxy.', flag: `${type}-proxy` },
+    {
+      path: 'proxy',
+      format: 'url',
+      computed: '`HTTPS_PROXY`, `HTTP_PROXY`, `NO_PROXY`',
+      doc: 'URL of an HTTP proxy.',
+      flag: `${type}-proxy`,
+    },
   ] as const;
 }
 
-/** How long and how fast to talk to an object store. */
+/** Timeout, retry and rate limit options that all object stores share. */
 function limitOptions(type: 's3' | 'azure') {
   return [
     {
@@ -43,12 +49,19 @@ function limitOptions(type: 's3' | 'azure') {
       doc: 'Cancel a request that makes no progress for this long.',
       flag: `${type}-request-timeout`,
     },
-    { path: 'retries', format: 'count', default: 8, max: '1000', doc: 'How often to retry a failed request.', flag: `${type}-retries` },
+    {
+      path: 'retries',
+      format: 'count',
+      default: 8,
+      max: '1000',
+      doc: 'How many times to retry a failed request.',
+      flag: `${type}-retries`,
+    },
     {
       path: 'maxRate',
       format: 'size',
       default: '0',
-      doc: 'Limit for uploads in bytes per second; `0` = none.',
+      doc: 'Rate limit for uploads in bytes per second; `0` means unlimited.',
       example: '50MiB',
       flag: `${type}-max-rate`,
     },
@@ -58,7 +71,7 @@ function limitOptions(type: 's3' | 'azure') {
 export const S3_STORE_OPTIONS = [
   TYPE,
   { path: 'bucket', format: 'bucket', required: true, doc: 'Name of an existing bucket.', example: 'etcd-backups' },
-  { path: 'prefix', format: 'prefix', default: '', doc: 'Prefix of all keys.', example: 'production' },
+  { path: 'prefix', format: 'prefix', default: '', doc: 'Prefix for all object keys.', example: 'production' },
   {
     path: 'region',
     format: 'text',
@@ -70,8 +83,8 @@ export const S3_STORE_OPTIONS = [
   {
     path: 'endpoint',
     format: 'url',
-    computed: "`AWS_ENDPOINT_URL_S3`, `AWS_ENDPOINT_URL`, else the profile's, else Amazon's for the region",
-    doc: 'Address of another service with the S3 protocol (docs/stores.md).',
+    computed: "`AWS_ENDPOINT_URL_S3`, `AWS_ENDPOINT_URL`, else the profile's endpoint, else Amazon S3 in the region",
+    doc: 'URL of an S3-compatible service (docs/stores.md).',
     example: 'https://s3.example.org',
     flag: 's3-endpoint',
   },
@@ -79,15 +92,15 @@ export const S3_STORE_OPTIONS = [
     path: 'pathStyle',
     format: 'boolean',
     filled: true,
-    computed: '`true` with an `endpoint` or a dot in the bucket, else `false`',
-    doc: 'Put the bucket into the path instead of the host name. If the service refuses that, etcd-warden tries the other way.',
+    computed: '`true` with an `endpoint` or a dot in the bucket name, else `false`',
+    doc: 'Use path-style addressing: put the bucket name in the path instead of the host name. If the service rejects one style, etcd-warden tries the other.',
     flag: 's3-path-style',
   },
   ...reachOptions('s3'),
   {
     path: 'storageClass',
     format: 'text',
-    doc: 'Storage class of the data. Manifests use the default class, because they must be readable at any time.',
+    doc: 'Storage class for backup data. Manifests use the default class, because they must be readable at any time.',
     example: 'STANDARD_IA',
     flag: 's3-storage-class',
     argument: 'class',
@@ -97,7 +110,7 @@ export const S3_STORE_OPTIONS = [
     format: 'choice',
     choices: ['none', 'sse-s3', 'sse-kms', 'sse-c'],
     default: 'none',
-    doc: "Encryption by the server. The server's owner can still read the data, except with `sse-c`: use `encryption.recipients` as well.",
+    doc: "Server-side encryption. Except with `sse-c`, the server's owner can still read the data, so use `encryption.recipients` as well.",
     flag: 's3-encryption',
     argument: 'kind',
   },
@@ -105,29 +118,35 @@ export const S3_STORE_OPTIONS = [
     path: 'kmsKeyId',
     format: 'text',
     computed: "the bucket's default key",
-    doc: 'Key for `sse-kms`.',
+    doc: 'KMS key for `sse-kms`.',
     flag: 's3-kms-key-id',
     argument: 'id',
   },
-  { path: 'customerKey', format: 'secret', judge: judgeCustomerKey, doc: 'Key for `sse-c`: 32 bytes in base64.', flag: 's3-customer-key' },
+  {
+    path: 'customerKey',
+    format: 'secret',
+    judge: judgeCustomerKey,
+    doc: 'Customer-provided key for `sse-c`: 32 bytes in base64.',
+    flag: 's3-customer-key',
+  },
   {
     path: 'checksum',
     format: 'choice',
     choices: ['crc32', 'none'],
     default: 'crc32',
-    doc: 'Use `none` for older servers that refuse checksum headers. etcd-warden still checks Content-MD5, size and SHA-256.',
+    doc: 'Checksum algorithm for uploads. Use `none` for older servers that reject checksum headers. etcd-warden still checks Content-MD5, size and SHA-256.',
     flag: 's3-checksum',
     argument: 'kind',
   },
   {
     path: 'accessKeyId',
     format: 'secret',
-    computed: "the AWS SDK's default chain: environment, shared files, web identity, instance",
-    doc: 'Access key. Set both keys or neither.',
+    computed: "the AWS SDK's default credential chain: environment, shared files, web identity, instance role",
+    doc: 'Access key ID. Set both this and `secretAccessKey`, or neither.',
     flag: 's3-access-key-id',
   },
-  { path: 'secretAccessKey', format: 'secret', doc: 'Secret key.', flag: 's3-secret-access-key' },
-  { path: 'sessionToken', format: 'secret', doc: 'Session token of temporary keys.', flag: 's3-session-token' },
+  { path: 'secretAccessKey', format: 'secret', doc: 'Secret access key.', flag: 's3-secret-access-key' },
+  { path: 'sessionToken', format: 'secret', doc: 'Session token for temporary credentials.', flag: 's3-session-token' },
   {
     path: 'profile',
     format: 'text',
@@ -142,7 +161,7 @@ export const S3_STORE_OPTIONS = [
     default: '10s',
     min: '10ms',
     max: '1h',
-    doc: 'Time limit for the connection.',
+    doc: 'Timeout for connecting to the server.',
     flag: 's3-connect-timeout',
   },
   ...limitOptions('s3'),
@@ -151,7 +170,7 @@ export const S3_STORE_OPTIONS = [
 export const AZURE_STORE_OPTIONS = [
   TYPE,
   { path: 'container', format: 'container', required: true, doc: 'Name of an existing container.', example: 'etcd-backups' },
-  { path: 'prefix', format: 'prefix', default: '', doc: 'Prefix of all names.', example: 'production' },
+  { path: 'prefix', format: 'prefix', default: '', doc: 'Prefix for all blob names.', example: 'production' },
   {
     path: 'account',
     format: 'text',
@@ -164,7 +183,7 @@ export const AZURE_STORE_OPTIONS = [
     path: 'endpoint',
     format: 'url',
     computed: 'from `connectionString`, else `https://ACCOUNT.blob.core.windows.net`',
-    doc: "Address of the account's Blob service, for other clouds and private addresses.",
+    doc: "URL of the account's Blob service, for other Azure clouds and private endpoints.",
     example: 'https://myaccount.blob.core.usgovcloudapi.net',
     flag: 'azure-endpoint',
   },
@@ -174,7 +193,7 @@ export const AZURE_STORE_OPTIONS = [
     format: 'choice',
     choices: ['Hot', 'Cool', 'Cold', 'Archive'],
     computed: "the account's default tier",
-    doc: 'Access tier of the data. Manifests use the default tier, because they must be readable at any time.',
+    doc: 'Access tier for backup data. Manifests use the default tier, because they must be readable at any time.',
     flag: 'azure-access-tier',
     argument: 'tier',
   },
@@ -183,8 +202,8 @@ export const AZURE_STORE_OPTIONS = [
     format: 'secret',
     judge: judgeAccountKey,
     computed:
-      'without a key, SAS token or connection string: the variables of the Azure CLI, else an [identity](stores.md#log-in-to-azure)',
-    doc: 'Access key of the account.',
+      'without a key, SAS token or connection string: the Azure CLI environment variables, else an [identity](stores.md#log-in-to-azure)',
+    doc: 'Access key of the storage account.',
     flag: 'azure-account-key',
   },
   { path: 'sasToken', format: 'secret', judge: judgeSas, doc: 'Shared access signature (SAS) for the container.', flag: 'azure-sas-token' },
@@ -192,14 +211,14 @@ export const AZURE_STORE_OPTIONS = [
     path: 'connectionString',
     format: 'secret',
     judge: judgeConnectionString,
-    doc: 'Connection string of the account, with a key or a SAS token.',
+    doc: 'Connection string of the storage account, with a key or a SAS token.',
     flag: 'azure-connection-string',
   },
   {
     path: 'clientId',
     format: 'text',
     computed: '`AZURE_CLIENT_ID`',
-    doc: 'Client id of a workload identity, or of a user-assigned managed identity.',
+    doc: 'Client ID of a workload identity or a user-assigned managed identity.',
     flag: 'azure-client-id',
     argument: 'id',
   },

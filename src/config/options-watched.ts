@@ -1,13 +1,13 @@
-/** Options for all clusters that only `watch` knows: those of a configured cluster that need no access to etcd. */
+/** Options for the clusters that only `watch` knows about: the cluster options that need no access to etcd. */
 import type { Option, RawValue } from './option.ts';
 import { CLUSTER_OPTIONS } from './options-cluster.ts';
 import type { Given, GivenValue } from './schema.ts';
 
-/** Of the paths in `clusters.NAME`. Their defaults count, unless there is another one here. */
+/** The paths in `clusters.NAME` that apply. They keep their defaults unless overridden here. */
 const PATHS: Readonly<Record<string, Pick<Option, 'default' | 'computed'>>> = {
-  'backup.maxAge': { computed: 'from the last backups of each cluster' },
+  'backup.maxAge': { computed: 'derived from the recent backups of each cluster' },
   'backup.timeZone': {},
-  // Reading hundreds of databases costs time and traffic, and the daemons of the clusters may do it already.
+  // Reading hundreds of databases costs time and traffic, and the clusters' own daemons may do it already.
   'verify.schedule': { default: 'off' },
   'verify.level': {},
   'verify.every': {},
@@ -25,7 +25,7 @@ const PATHS: Readonly<Record<string, Pick<Option, 'default' | 'computed'>>> = {
 
 export const WATCHED = 'watched.';
 
-/** At the top level of the configuration. They have no flags, because those are for the cluster of a command. */
+/** These are top-level options. They have no flags, because flags apply to the cluster of a command. */
 export const WATCHED_OPTIONS: readonly Option[] = (CLUSTER_OPTIONS as readonly Option[])
   .filter(({ path }) => Object.hasOwn(PATHS, path))
   .map((option) => {
@@ -34,12 +34,12 @@ export const WATCHED_OPTIONS: readonly Option[] = (CLUSTER_OPTIONS as readonly O
       ...rest,
       ...PATHS[option.path],
       path: WATCHED + option.path,
-      doc: `For watched clusters, as \`clusters.NAME.${option.path}\`.`,
+      doc: `Same as \`clusters.NAME.${option.path}\`, for watched clusters.`,
       ...(option.format === 'secret' ? { credential: option.credential ?? flag! } : {}),
     };
   });
 
-/** What a watched cluster has instead of a connection to etcd. */
+/** Fixed values for a watched cluster, which has no connection to etcd. */
 const WITHOUT_ETCD: Readonly<Record<string, RawValue>> = {
   // The option is required, but `loadConfig` removes the address.
   endpoints: 'http://127.0.0.1:2379',
@@ -52,7 +52,7 @@ const WITHOUT_ETCD: Readonly<Record<string, RawValue>> = {
   'proof.enabled': false,
 };
 
-/** The options of the top level for watched clusters, as those of a cluster without an etcd. */
+/** Converts the top-level `watched` options into those of a cluster without an etcd connection. */
 export function watchedGiven(top: Given): Map<string, GivenValue> {
   const given = new Map<string, GivenValue>();
   for (const [path, value] of Object.entries(WITHOUT_ETCD)) given.set(path, { value, origin: { kind: 'default' } });

@@ -13,7 +13,7 @@ const ALL = Object.values(OPTIONS).flat();
 const CONTEXT = { now: new Date('2026-11-22T10:00:00Z'), folder: '/', credentials: '/run/credentials' };
 
 describe('the option table', () => {
-  test('has a unique flag and variable for each option', () => {
+  test('has a unique flag and environment variable for each option', () => {
     const flags = [...flagOptions('call'), ...flagOptions('daemon'), ...flagOptions('cluster'), ...flagOptions('store')];
     expect(new Set(flags.map((flag) => flag.name)).size).toBe(flags.length);
     expect(new Set(flags.map((flag) => flag.key)).size).toBe(flags.length);
@@ -50,7 +50,7 @@ describe('the option table', () => {
   });
 });
 
-describe('documents about the options', () => {
+describe('the option documentation', () => {
   test('docs/configuration.md is up to date; otherwise run `bin/etcd-warden config docs > docs/configuration.md`', () => {
     expect(readFileSync(join(ROOT, 'docs/configuration.md'), 'utf8')).toBe(docsMarkdown());
   });

@@ -1,4 +1,4 @@
-/** All options. Flags, variables, validation, `config print` and docs/configuration.md use this table. */
+/** All options. Flags, environment variables, validation, `config print` and docs/configuration.md use this table. */
 import { withSecretFiles, type Option } from './option.ts';
 import { CLUSTER_OPTIONS } from './options-cluster.ts';
 import { DAEMON_OPTIONS } from './options-daemon.ts';

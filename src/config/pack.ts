@@ -1,11 +1,11 @@
 /**
- * Sends the configuration to a child process as JSON over the IPC channel. It contains the secrets, because the child has
- * neither the environment nor the credentials of the daemon. Never write it to a file or a command line.
+ * Serializes the configuration as JSON for the IPC channel to a child process. The result contains the secrets, because
+ * the child has neither the environment nor the credentials of the daemon. Never write it to a file or a command line.
  */
 import { asError, WardenError } from '../errors.ts';
 import type { Config, Secret } from './types.ts';
 
-/** A packed secret is a map with only this key, which no option has. */
+/** A packed secret is an object with only this key, which no option uses. */
 const MARK = '$secret';
 
 type Packed = Pick<Secret, 'origin' | 'file'> & ({ readonly value: string } | { readonly failure: string });
@@ -19,7 +19,7 @@ function packed(secret: Secret): Packed {
   try {
     return { origin, file, value: secret.read() };
   } catch (error) {
-    // The error appears where the secret is used, so that one lost key does not stop the backups to other stores.
+    // The error is thrown where the secret is used, so that one lost key does not stop backups to other stores.
     return { origin, file, failure: asError(error).message };
   }
 }

@@ -54,7 +54,7 @@ describe('config print', () => {
       '      schedule: 30 */6 * * *  # /config.yaml:7:24',
       '      maxRate: 100MiB  # /config.yaml:7:49',
       '      maxAge: 12h15m  # default',
-      // As a set value, this default would bind the daemon under NOSPACE.
+      // If set explicitly, this default would bind the daemon under NOSPACE.
       '  # settle: 30s  # default',
       '      keepWithin: 1d12h  # /config.yaml:8:29',
       '    accessKeyId: env:KEY_ID  # /config.yaml:14:18',
@@ -101,7 +101,7 @@ describe('a packed configuration', () => {
     expect(packConfig(unpacked)).toBe(packConfig(config));
   });
 
-  test('may lack an unreadable secret, whose error appears at its use', () => {
+  test('may lack an unreadable secret, whose error is thrown when it is used', () => {
     const { config } = loadConfig({ flags: { config: file }, env: ENV });
     const gone = (): never => {
       throw new WardenError('config-invalid', 'the secret from file /key cannot be read: there is no such file');

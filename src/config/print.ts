@@ -9,7 +9,7 @@ const MASK = '********';
 
 export interface PrintedConfig {
   readonly file: string | null;
-  /** As in a configuration file, with masked secrets. */
+  /** The values, structured as in a configuration file, with secrets masked. */
   readonly values: Readonly<Record<string, unknown>>;
   /** By full path; see {@link describeOrigin}. */
   readonly origins: Readonly<Record<string, string>>;
@@ -28,10 +28,10 @@ export function printedConfig(loaded: LoadedConfig): PrintedConfig {
   };
 }
 
-/** YAML with the origin of each value. Loading this YAML gives the same configuration, except for masked secrets. */
+/** Returns YAML with the origin of each value. Loading this YAML gives the same configuration, except for masked secrets. */
 export function printConfig(loaded: LoadedConfig): string {
   const printed = printedConfig(loaded);
-  // As set values, these defaults would bind the daemon under NOSPACE. So they are printed as comments.
+  // If set explicitly, these defaults would bind the daemon under NOSPACE, so they are printed as comments.
   const yielding = new Set(
     loaded.entries.filter(({ option, origin }) => option.givesWay && origin.kind === 'default').map(({ path }) => path),
   );

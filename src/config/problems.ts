@@ -1,4 +1,4 @@
-/** Errors in the configuration. Their messages never contain a secret. */
+/** Configuration errors. Their messages never contain a secret. */
 import { WardenError } from '../errors.ts';
 import { command } from '../quote.ts';
 import type { Origin } from './option.ts';
@@ -6,7 +6,7 @@ import type { Origin } from './option.ts';
 export interface ConfigProblem {
   /** `clusters.prod.backup.maxAge`, `--endpoints`, or '' for the whole file. */
   readonly path: string;
-  /** Absent for secrets, and for unknown keys, which may be a mistyped name of a secret. */
+  /** Absent for secrets, and for unknown keys, which may be the misspelled name of a secret. */
   readonly value?: string | undefined;
   readonly origin: Origin;
   /** Follows the word "expected". */
@@ -17,7 +17,7 @@ export interface ConfigProblem {
 export class ConfigError extends WardenError {
   readonly problems: readonly ConfigProblem[];
 
-  /** @param file if it is not the default one */
+  /** @param file the configuration file, if it is not the default one */
   constructor(problems: readonly ConfigProblem[], file?: string) {
     const isOfVariables = problems.every((problem) => problem.origin.kind === 'environment');
     const usage = problems.every((problem) => problem.origin.kind === 'flag');
@@ -32,7 +32,7 @@ export class ConfigError extends WardenError {
       hint: usage
         ? '--help lists the options of the command'
         : isOfVariables
-          ? '`etcd-warden config docs` describes every option and variable'
+          ? '`etcd-warden config docs` describes every option and environment variable'
           : `\`etcd-warden config docs\` describes every option, and \`${check}\` checks the corrected file`,
     });
     this.name = 'ConfigError';
@@ -48,7 +48,7 @@ function describeProblem(problem: ConfigProblem): string {
   return `${where}: expected ${problem.expected}${found}${suggestion}`;
 }
 
-/** `/etc/etcd-warden/config.yaml:12:5`, `environment ETCDCTL_USER`, `--to`, `default`. */
+/** Formats an origin as `/etc/etcd-warden/config.yaml:12:5`, `environment ETCDCTL_USER`, `--to` or `default`. */
 export function describeOrigin(origin: Origin): string {
   switch (origin.kind) {
     case 'default':
@@ -75,7 +75,7 @@ export function showValue(value: unknown): string {
   return JSON.stringify(text);
 }
 
-/** Masks private keys of age, keys and signatures of Azure, and users and passwords in addresses. */
+/** Masks age private keys, Azure keys and signatures, and user names and passwords in URLs. */
 export function maskText(text: string): string {
   return text
     .replaceAll(/AGE-SECRET-KEY-[^\s,"']*/gi, 'AGE-SECRET-KEY-********')

@@ -1,11 +1,11 @@
 /**
- * Checks public keys of age (recipients). They are bech32 (BIP 173) without its limit of 90 characters, as in C2SP's age.md.
- * Checking only the spelling keeps the cryptographic library out of the start of every command.
+ * Validates age public keys (recipients). They are bech32 (BIP 173) without its limit of 90 characters, as in C2SP's
+ * age.md. Checking only the encoding avoids loading the cryptographic library at the start of every command.
  */
 const ALPHABET = 'qpzry9x8gf2tvdw0s3jn54khce6mua7l';
 const GENERATOR = [0x3b6a57b2, 0x26508e6d, 0x1ea119fa, 0x3d4233dd, 0x2a1462b3];
 
-/** Length of the key by prefix: X25519, and the hybrid of ML-KEM-768 and X25519. */
+/** Key length by prefix: X25519, and the hybrid of ML-KEM-768 and X25519. */
 const KEY_LENGTHS: Readonly<Record<string, number>> = { age: 32, age1pq: 1216 };
 
 export function isRecipient(text: string): boolean {

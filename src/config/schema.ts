@@ -13,7 +13,7 @@ export interface GivenValue {
   readonly origin: Origin;
 }
 
-/** By option path. */
+/** The given values by option path. */
 export type Given = ReadonlyMap<string, GivenValue>;
 
 /** An option of a section with its final value. */
@@ -45,7 +45,7 @@ for (const [name, format] of Object.entries(FORMATS)) {
 
 /**
  * Adds invalid values to `problems`.
- * @param prefix path of the section with its final dot, or ''
+ * @param prefix the path of the section with its trailing dot, or ''
  */
 export function resolveSection(
   options: readonly Option[],
@@ -88,7 +88,7 @@ export function resolveSection(
   }
   const before = problems.length;
   try {
-    // Without `args` and `env` convict would read those of the process.
+    // Without `args` and `env`, convict would read those of the process.
     const config = convict(tree as convict.Schema<Record<string, unknown>>, { args: [], env: {} });
     config.load(unflatten(given)).validate({ allowed: 'strict' });
   } catch (error) {
@@ -110,7 +110,7 @@ function describePath(path: string, origin: Origin): string {
 
 function unflatten(given: Given): Record<string, unknown> {
   const tree: Record<string, unknown> = {};
-  // As a text, a number passes the same checks as a quoted value.
+  // Converted to a string, a number passes the same checks as a quoted value.
   for (const [path, { value }] of given) setNested(tree, path, typeof value === 'number' ? String(value) : value);
   return tree;
 }

@@ -1,4 +1,4 @@
-/** Folders for temporary files. */
+/** Directories for temporary files. */
 import { join } from 'node:path';
 import type { Config } from './types.ts';
 
@@ -6,7 +6,7 @@ export function scratchFolder({ stateDir }: Pick<Config, 'stateDir'>): string {
   return join(stateDir, 'scratch');
 }
 
-/** Where the drills of a cluster create their private folders. */
+/** Returns the directory in which the drills of a cluster create their private subdirectories. */
 export function drillFolder({ stateDir, clusters, watched }: Pick<Config, 'stateDir' | 'clusters' | 'watched'>, cluster: string): string {
   return (clusters[cluster] ?? watched)?.drill.folder ?? stateDir;
 }

@@ -53,10 +53,10 @@ function password(lines: readonly string[], env: Record<string, string> = {}): s
 
 describe('a secret', () => {
   test.each([
-    ['line ends', 'hunter2\r\n\n'],
+    ['trailing line breaks', 'hunter2\r\n\n'],
     ['a byte order mark', '\uFEFFhunter2\n'],
-    ['line ends before it', '\nhunter2'],
-  ])('has no %s, from every source', (_, text) => {
+    ['leading line breaks', '\nhunter2'],
+  ])('is stripped of %s, whatever its source', (_, text) => {
     const path = write('pw', text);
     expect(password([`passwordFile: ${path}`])).toBe('hunter2');
     expect(password(['password: env:ETCD_PW'], { ETCD_PW: text })).toBe('hunter2');
@@ -72,13 +72,13 @@ describe('a secret', () => {
     expect(config.api.token!.read()).toBe('a'.repeat(16));
   });
 
-  test('that becomes invalid later is refused at its use and not shown', () => {
+  test('that becomes invalid later is refused when it is used, and is not shown', () => {
     const path = write('token', 'a'.repeat(16));
     const { config } = load(['password: x'], {}, [`api: {listen: "127.0.0.1:0", tokenFile: ${path}}`]);
     for (const [text, reason] of [
       ['abc', /a token of 16 to 1024/],
       ['\n', /is not empty/],
-      [Buffer.from('a'.repeat(16), 'utf16le').toString(), /text in UTF-8/],
+      [Buffer.from('a'.repeat(16), 'utf16le').toString(), /UTF-8 text/],
     ] as const) {
       write('token', text);
       expect(() => config.api.token!.read()).toThrow(reason);
@@ -86,7 +86,7 @@ describe('a secret', () => {
     }
   });
 
-  test('from a file has no line break at its end and is read again for each use', () => {
+  test('from a file has no trailing line break, and is re-read for each use', () => {
     const path = write('pw', 'first\n');
     const secret = load([`passwordFile: ${path}`]).config.clusters['main']!.password!;
     expect(secret.origin).toBe(`file ${path}`);
@@ -119,7 +119,7 @@ describe('a secret', () => {
     );
   });
 
-  test('may be a variable, a file or a credential', () => {
+  test('may come from an environment variable, a file or a credential', () => {
     write('pw', 'from a file');
     expect(password(['password: env:ETCD_PW'], { ETCD_PW: 'from a variable' })).toBe('from a variable');
     expect(password(['password: file:pw'])).toBe('from a file');
@@ -127,7 +127,7 @@ describe('a secret', () => {
     expect(password(['password: plain'])).toBe('plain');
   });
 
-  test('comes from the credential store of the machine while the service is stopped', () => {
+  test('comes from the credential store of the host while the service is stopped', () => {
     write('etcd-warden.etcd-password', 'stored');
     const here = (path: string): string => path.replace('/etc/credstore', folder);
     const files = { read: (path: string) => realFiles.read(here(path)), stat: (path: string) => realFiles.stat(here(path)) };
@@ -138,12 +138,12 @@ describe('a secret', () => {
     expect(() => loadConfig({ flags, env: {}, files })).toThrow(/passwordFile as well/);
   });
 
-  test('is not demanded from a command that does not use it', () => {
+  test('is not required by a command that does not use it', () => {
     expect(() => load([])).toThrow(/passwordFile as well/);
     expect(load([], {}, [], { uses: ['stores'] }).config.clusters['main']!.password).toBeUndefined();
   });
 
-  test('is found among the credentials of systemd, first by the name of the cluster', () => {
+  test('is found among the systemd credentials, first under the name of the cluster', () => {
     write('etcd-password', 'for all');
     const loaded = load([], { CREDENTIALS_DIRECTORY: folder });
     expect(loaded.config.clusters['main']!.password!.read()).toBe('for all');
@@ -153,7 +153,7 @@ describe('a secret', () => {
     expect(password(['password: plain'], { CREDENTIALS_DIRECTORY: folder })).toBe('plain');
   });
 
-  test('may be a variable, or a file from a flag or variable, without a configuration file', () => {
+  test('may come from an environment variable or a secret file when there is no configuration file', () => {
     const path = write('pw', 'from a file');
     const read = (flags: Record<string, string>, env: Record<string, string>): string =>
       loadConfig({ flags: { endpoints: 'a:1', user: 'root', ...flags }, env }).config.clusters['default']!.password!.read();
@@ -163,20 +163,20 @@ describe('a secret', () => {
   });
 
   test.each([
-    ['a file that is not there', 'passwordFile: /not/there', /file \/not\/there cannot be read: there is no such file/],
+    ['a missing file', 'passwordFile: /not/there', /file \/not\/there cannot be read: there is no such file/],
     ['an empty file', 'passwordFile: empty', /is not empty/],
-    ['a folder', 'passwordFile: /', /it is a folder/],
+    ['a directory', 'passwordFile: /', /it is a directory/],
     ['a credential outside a unit', 'password: credential:x', /CREDENTIALS_DIRECTORY is not set/],
-    ['a credential that climbs', 'password: credential:../x', /name of a file in the credentials directory/],
-    ['two places at once', 'password: a\n    passwordFile: /b', /only one of password and passwordFile/],
-    ['nothing', 'password: ""', /expected a text/],
+    ['a credential with path traversal', 'password: credential:../x', /name of a file in the credentials directory/],
+    ['given in two ways', 'password: a\n    passwordFile: /b', /only one of password and passwordFile/],
+    ['nothing', 'password: ""', /expected a string/],
   ])('is refused if it is %s', (_, line, reason) => {
     write('empty', '\n');
     expect(() => load([line])).toThrow(reason);
     expect(() => load([line])).toThrow(ConfigError);
   });
 
-  test('with a wrong format is refused and not shown', () => {
+  test('in an invalid format is refused and not shown', () => {
     const wrong = [
       () => load(['passwordFile: pw', 'encryption: {identity: hunter2hunter2}']),
       () => load(['passwordFile: pw'], {}, ['api: {listen: "127.0.0.1:0", token: hunter2 short}']),
@@ -194,7 +194,7 @@ describe('a secret', () => {
   test('in a file that other users can read causes a warning with the right command', () => {
     const path = write('pw', 'x', 0o644);
     expect(load([`passwordFile: ${path}`]).warnings).toEqual([
-      `clusters.main.passwordFile: every user of this machine can read ${path}; run \`chmod 600 ${path}\``,
+      `clusters.main.passwordFile: every user on this host can read ${path}; run \`chmod 600 ${path}\``,
     ]);
   });
 
@@ -208,7 +208,7 @@ describe('a secret', () => {
     writer.kill();
   });
 
-  test('may be a key or a certificate among the credentials of systemd', () => {
+  test('may be a key or a certificate among the systemd credentials', () => {
     write('etcd-key', '');
     write('etcd-cert', '');
     const loaded = load(['password: x', 'tls: {certFile: "credential:etcd-cert", keyFile: "credential:etcd-key"}'], {

@@ -1,6 +1,6 @@
 /**
- * Finds secrets in files, variables, systemd credentials or the configuration file. Loading checks them, so that a missing
- * secret is a configuration error and not the failure of the next backup.
+ * Resolves secrets from files, environment variables, systemd credentials or the configuration file. Secrets are
+ * checked during loading, so that a missing secret is a configuration error instead of a failure of the next backup.
  */
 import { dirname, join, resolve } from 'node:path';
 import { WardenError } from '../errors.ts';
@@ -29,7 +29,7 @@ export interface SecretRequest {
   /** Names of systemd credentials to try if the option is unset. */
   readonly credentials: readonly string[];
   readonly judge: Judge | undefined;
-  /** Removes spaces at both ends. */
+  /** Whether to trim spaces at both ends. */
   readonly spaceless: boolean;
 }
 
@@ -62,7 +62,7 @@ export function resolveSecret(request: SecretRequest, context: SecretContext): S
   return secret;
 }
 
-/** Editors and `echo` add line breaks, Windows a byte order mark. */
+/** Editors and `echo` add line breaks, and Windows adds a byte order mark. */
 const AROUND = /^[\r\n\uFEFF]+|[\r\n\uFEFF]+$/g;
 const AROUND_SPACELESS = /^[\s\uFEFF]+|[\s\uFEFF]+$/g;
 
@@ -74,8 +74,8 @@ function checked(secret: Secret, { judge, spaceless }: SecretRequest): Secret {
     read() {
       const text = secret.read().replaceAll(spaceless ? AROUND_SPACELESS : AROUND, '');
       if (text === '') throw new UnusableSecret('a secret that is not empty', origin);
-      // Bytes that are not UTF-8 become U+FFFD. UTF-16 without a byte order mark has zeros.
-      if (/[\0\uFFFD]/.test(text)) throw new UnusableSecret('text in UTF-8', origin);
+      // Bytes that are not UTF-8 become U+FFFD. UTF-16 without a byte order mark contains zeros.
+      if (/[\0\uFFFD]/.test(text)) throw new UnusableSecret('UTF-8 text', origin);
       const expected = judge?.(text);
       if (expected !== undefined) throw new UnusableSecret(expected, origin);
       return text;
@@ -111,7 +111,7 @@ function textOf({ value }: Entry): string | undefined {
   return typeof value === 'string' ? value : undefined;
 }
 
-/** Only the configuration file may refer to another place, as in `env:NAME`. The text of a variable is the secret itself. */
+/** Only the configuration file may refer to another source, as in `env:NAME`. The value of an environment variable is the secret itself. */
 function reference(text: string, entry: Entry, context: SecretContext): Secret | undefined {
   if (entry.origin.kind === 'environment') return environmentSecret(entry.origin.name, context.env, text);
   const match = /^(env|file|credential):(.+)$/s.exec(text);
@@ -129,7 +129,7 @@ function reference(text: string, entry: Entry, context: SecretContext): Secret |
   return undefined;
 }
 
-/** Whether the configuration file contains the text of this secret. */
+/** Whether the configuration file contains this secret in plaintext. */
 export function isPlain(entry: Entry): boolean {
   return (
     entry.origin.kind === 'file' &&
@@ -159,9 +159,12 @@ function fileSecret(path: string, files: FileAccess, credentialOrigin?: string):
   };
 }
 
-/** systemd's folder for the credentials of the service. A command outside of the service looks there too. */
+/** The systemd credentials directory of the service. Commands outside the service check it too. */
 export const UNIT_CREDENTIALS = '/run/credentials/etcd-warden.service';
-/** Where LoadCredential= finds a name without a path (systemd.exec). Only root can read them, also while the service is stopped. */
+/**
+ * Where LoadCredential= looks up a name without a path (systemd.exec). Only root can read these directories, but they
+ * also exist while the service is stopped.
+ */
 const CREDENTIAL_STORES = ['/etc/credstore', '/run/credstore', '/usr/lib/credstore'];
 
 function credentialFile(name: string, { env, files, fileless }: SecretContext): string | undefined {
@@ -177,30 +180,30 @@ function credentialSecret(name: string, context: SecretContext): Secret {
   const folder = env['CREDENTIALS_DIRECTORY'] ?? '';
   const path = credentialFile(name, context) ?? (folder === '' ? undefined : join(folder, name));
   if (path !== undefined) return fileSecret(path, files, origin);
-  // No error yet, because commands that do not use the secret must work outside of the service.
-  const reason = `CREDENTIALS_DIRECTORY is not set, as systemd does for the service, and this user finds no /etc/credstore/etcd-warden.${name}`;
+  // The error is deferred, because commands that do not use the secret must work outside the service.
+  const reason = `CREDENTIALS_DIRECTORY is not set (systemd sets it for the service), and /etc/credstore/etcd-warden.${name} is missing or not accessible to this user`;
   return { origin, read: () => fail(origin, reason) };
 }
 
-/** @param text the secret, if it is only a part of the variable (`ETCDCTL_USER=root:secret`) */
+/** @param text the secret, if it is only part of the environment variable (`ETCDCTL_USER=root:secret`) */
 function environmentSecret(name: string, env: SecretContext['env'], text?: string): Secret {
   const origin = `environment ${name}`;
-  return { origin, read: () => text ?? env[name] ?? fail(origin, 'the variable is not set') };
+  return { origin, read: () => text ?? env[name] ?? fail(origin, 'the environment variable is not set') };
 }
 
 function fail(origin: string, reason: string): never {
   throw new WardenError('config-invalid', `the secret from ${origin} cannot be read: ${reason}`);
 }
 
-/** Only warns, because Kubernetes mounts secrets with mode 0644 by default. */
+/** This is only a warning, because Kubernetes mounts Secrets with mode 0644 by default. */
 function warnWhenReadable(path: string, option: string, context: SecretContext): void {
   const facts = context.files.stat(path);
   if (facts?.kind === 'file' && (facts.mode & 0o004) !== 0) {
-    context.warnings.push(`${option}: every user of this machine can read ${path}; run \`${command('chmod', '600', path)}\``);
+    context.warnings.push(`${option}: every user on this host can read ${path}; run \`${command('chmod', '600', path)}\``);
   }
 }
 
-/** Flags override variables, and variables override the file, as for other options. */
+/** Flags override environment variables, which override the file, as for other options. */
 function rank(origin: Origin): number {
   if (origin.kind === 'environment') return origin.name.startsWith('ETCDCTL_') ? 1 : 2;
   return origin.kind === 'flag' ? 3 : 0;

@@ -1,4 +1,4 @@
-/** One section of the configuration (the top level, a cluster or a store) while it is checked and converted. */
+/** One section of the configuration (the top level, a cluster or a store) while it is validated and converted. */
 import type { FormatName, Option, Use } from './option.ts';
 import type { ConfigProblem } from './problems.ts';
 import { setNested, type Entry } from './schema.ts';
@@ -8,12 +8,12 @@ import { fieldOf, type Schedule, type Secret, type TimeWindow, type Values } fro
 export type Entries = Map<string, Entry>;
 
 export interface BuildContext extends SecretContext {
-  /** Of the cluster or store; undefined for the top level. */
+  /** The name of the cluster or store; undefined for the top level. */
   readonly name: string | undefined;
   readonly now: Date;
   /** Names of all stores. */
   readonly stores: readonly string[];
-  /** Addresses without a scheme are https in any case. */
+  /** Whether addresses without a scheme always use https. */
   readonly forceTls: boolean;
   readonly fileless: boolean;
   readonly uses: readonly Use[];
@@ -33,15 +33,15 @@ export class Section {
   }
 
   /**
-   * The value of an option. Use a type with `undefined` for an option without a default. An invalid value is undefined
-   * too, but then loadConfig throws in the end.
+   * Returns the value of an option. Use a type with `undefined` for an option without a default. An invalid value is
+   * undefined too, but loadConfig then throws at the end.
    */
   get<T>(path: string): T {
     return this.entries.get(path)?.value as T;
   }
 
   /**
-   * The configuration of this section, with all computed defaults. Checks its files.
+   * Returns the configuration of this section with all computed defaults, and checks its files.
    * @param needsSecret false for the secrets of features that are not in use
    */
   values<Table extends readonly Option[]>(table: Table, needsSecret: (path: string) => boolean = () => true): Values<Table> {
@@ -83,7 +83,7 @@ export class Section {
     if (!allowed && this.get(path) !== undefined) this.problem(path, expected);
   }
 
-  /** Reports a certificate without its key and the reverse. */
+  /** Reports a certificate without its key, and vice versa. */
   checkPair(first: string, second: string): void {
     this.allowOnlyIf(this.get(second) !== undefined, first, `${second} as well`);
     this.allowOnlyIf(this.get(first) !== undefined, second, `${first} as well`);
@@ -95,11 +95,11 @@ export class Section {
     if (!check || typeof file !== 'string') return;
     const kind = files.stat(file)?.kind;
     if (kind !== undefined && kind !== 'folder') return;
-    const suggestion = kind === 'folder' ? 'it is a folder' : 'there is no such file, or this user may not see it';
+    const suggestion = kind === 'folder' ? 'it is a directory' : 'there is no such file, or this user has no permission to access it';
     this.problem(path, 'a readable file', { value: JSON.stringify(file), suggestion });
   }
 
-  /** Its credential of systemd may be for this cluster or store, or for all. */
+  /** Resolves a secret. Its systemd credential may be specific to this cluster or store, or shared by all. */
   secret(path: string): Secret | undefined {
     const { name, uses, check } = this.context;
     const { option } = this.entry(path);

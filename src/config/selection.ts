@@ -14,8 +14,8 @@ export interface StoreChoice {
 }
 
 /**
- * @param configured names of the stores in the configuration file; undefined without a file
- * @param copy for the command `copy`; elsewhere `--from` and `--to` mean the same
+ * @param configured the names of the stores in the configuration file; undefined without a file
+ * @param copy true for the `copy` command; elsewhere `--from` and `--to` mean the same
  */
 export function readStoreChoices(
   flags: Flags,
@@ -72,13 +72,13 @@ function readChoice(
     path,
     origin,
     value: JSON.stringify(text),
-    expected: `the name of a store (${configured.join(', ') || 'the configuration has none'}), ${STORE_ADDRESSES}`,
-    suggestion: didYouMean(closest(text, configured)) ?? `for a folder, write ./${text}`,
+    expected: `a store name (${configured.join(', ') || 'the configuration has none'}), ${STORE_ADDRESSES}`,
+    suggestion: didYouMean(closest(text, configured)) ?? `for a directory, write ./${text}`,
   });
   return undefined;
 }
 
-/** The configured store at an address, whose credentials and settings then apply. */
+/** Finds the configured store at an address. Its credentials and settings then apply. */
 export function storeAt(address: StoreAddress, stores: Readonly<Record<string, StoreConfig>>): StoreConfig | undefined {
   return Object.values(stores).find((store) => {
     if (address.kind === 'name') return store.name === address.name;
@@ -90,8 +90,8 @@ export function storeAt(address: StoreAddress, stores: Readonly<Record<string, S
 }
 
 /**
- * A name for a store that is not configured. The same address must always get the same name, because manifests contain
- * the names of the intended stores.
+ * Names a store that is not configured. The same address must always get the same name, because manifests contain the
+ * names of the intended stores.
  */
 export function nameFor(address: Exclude<StoreAddress, { kind: 'name' }>, taken: Readonly<Record<string, unknown>>): string {
   if (!Object.hasOwn(taken, address.kind)) return address.kind;

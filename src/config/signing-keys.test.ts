@@ -15,12 +15,12 @@ import {
 import { parsePrivateKey, parsePublicKeys } from './signing-keys.ts';
 
 describe('a private key', () => {
-  test('of ssh-keygen and of openssl belongs to its public key', () => {
+  test('from ssh-keygen or openssl matches its public key', () => {
     expect(ours.publicKey).toBe(OPENSSH_PUBLIC);
     expect(createPublicKey(parsePrivateKey(PEM_KEY)).export({ type: 'spki', format: 'pem' })).toBe(PEM_PUBLIC);
   });
 
-  test('may have lost its line breaks on the way through a variable', () => {
+  test('may have lost its line breaks in an environment variable', () => {
     for (const text of [OPENSSH_KEY, PEM_KEY])
       for (const spelled of [text.replaceAll('\n', ' '), text.replaceAll('\n', '\\n'), text.replaceAll('\n', '\r\n'), `note\n${text}`])
         expect(parsePrivateKey(spelled).equals(parsePrivateKey(text))).toBe(true);
@@ -29,17 +29,17 @@ describe('a private key', () => {
   test.each([
     ['with a passphrase', ENCRYPTED_OPENSSH_KEY, 'without a passphrase'],
     ['in encrypted PEM', ENCRYPTED_PEM_KEY, 'without a passphrase'],
-    ['of another kind from ssh-keygen', ECDSA_KEY, 'not ecdsa-sha2-nistp256'],
+    ['of a different type from ssh-keygen', ECDSA_KEY, 'not ecdsa-sha2-nistp256'],
     ['for key exchange', X25519_KEY, 'not x25519'],
     [
-      'of RSA',
+      'of type RSA',
       generateKeyPairSync('rsa', { modulusLength: 1024 }).privateKey.export({ type: 'pkcs1', format: 'pem' }).toString(),
       'not RSA',
     ],
-    ['that is cut off', OPENSSH_KEY.replace(/\n.{70}\n/, '\n').replace('-----\n', '-----\nb3BlbnNzaC1rZXktdjEA\n'), 'complete'],
+    ['that is truncated', OPENSSH_KEY.replace(/\n.{70}\n/, '\n').replace('-----\n', '-----\nb3BlbnNzaC1rZXktdjEA\n'), 'complete'],
     ['that is public', OPENSSH_PUBLIC, 'not the public one'],
     ['that is public, in PEM', PEM_PUBLIC, 'not the public one'],
-    ['that is none', 'hunter2', 'ssh-keygen -t ed25519'],
+    ['that is not a key', 'hunter2', 'ssh-keygen -t ed25519'],
   ])('%s is refused with the cause, and not shown', (_, text, cause) => {
     const secret = text.split('\n')[1] ?? text;
     expect(() => parsePrivateKey(text)).toThrow(cause);
@@ -55,10 +55,10 @@ describe('public keys', () => {
 
   test.each([
     ['a private key', OPENSSH_KEY, 'not a private one'],
-    ['another kind', 'ssh-rsa AAAAB3NzaC1yc2E= x', 'not ssh-rsa'],
-    ['a typing error', OPENSSH_PUBLIC.replace('NTE5', 'NTE4'), 'typing errors'],
-    ['a missing letter', OPENSSH_PUBLIC.slice(0, -3), 'typing errors'],
-    ['options that would be ignored', `x valid-before="20260101" ${OPENSSH_PUBLIC}`, 'lines such as'],
+    ['a different key type', 'ssh-rsa AAAAB3NzaC1yc2E= x', 'not ssh-rsa'],
+    ['a key with a typo', OPENSSH_PUBLIC.replace('NTE5', 'NTE4'), 'typos'],
+    ['a truncated key', OPENSSH_PUBLIC.slice(0, -3), 'typos'],
+    ['a key with options that would be ignored', `x valid-before="20260101" ${OPENSSH_PUBLIC}`, 'lines such as'],
     ['nothing', '# no key\n', 'lines such as'],
   ])('cannot be %s', (_, text, cause) => {
     expect(() => parsePublicKeys(text)).toThrow(cause);

@@ -1,16 +1,16 @@
-/** Reads ed25519 keys for signatures, as openssl and ssh-keygen write them. */
+/** Parses ed25519 signing keys in the formats of openssl and ssh-keygen. */
 import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
 import { ED25519, publicKeyLine, RAW_KEY_LENGTH, rawPublicKey, SshFields } from '../ssh-fields.ts';
 
-/** What was expected instead. Never contains any part of a private key. */
+/** The message says what was expected instead. It never contains any part of a private key. */
 export class UnusableKey extends Error {}
 
-const MAKE = '`ssh-keygen -t ed25519 -N "" -f signing-key` makes one';
-const EXPECTED = `a private ed25519 key in PEM; ${MAKE}`;
+const MAKE = 'generate one with `ssh-keygen -t ed25519 -N "" -f signing-key`';
+const EXPECTED = `an ed25519 private key in PEM format; ${MAKE}`;
 const ENCRYPTED =
-  'a private key without a passphrase, because the daemon cannot ask for one (`ssh-keygen -p -N "" -f COPY` removes it from a copy)';
+  'a private key without a passphrase, because the daemon cannot prompt for one (`ssh-keygen -p -N "" -f COPY` removes it from a copy)';
 
-/** DER of a private ed25519 key up to its 32 bytes (RFC 8410). */
+/** The DER encoding of an ed25519 private key up to its 32 key bytes (RFC 8410). */
 const PKCS8_PREFIX = Buffer.from('302e020100300506032b657004220420', 'hex');
 const OPENSSH_MAGIC = Buffer.from('openssh-key-v1\0');
 
@@ -23,7 +23,7 @@ export function parsePrivateKey(text: string): KeyObject {
   }
   if (label.endsWith('PUBLIC KEY')) throw new UnusableKey('the private key, not the public one');
   if (label === 'ENCRYPTED PRIVATE KEY' || body.includes('ENCRYPTED')) throw new UnusableKey(ENCRYPTED);
-  // Variables and YAML can turn line breaks into spaces or `\n`.
+  // Environment variables and YAML can turn line breaks into spaces or `\n`.
   const der = Buffer.from(body.replaceAll(/\\[rn]|\s/g, ''), 'base64');
   if (label === 'OPENSSH PRIVATE KEY') return ofSeed(readOpenssh(der));
   if (label !== 'PRIVATE KEY') throw new UnusableKey(`an ed25519 key, not ${label.replace(' PRIVATE KEY', '')}; ${MAKE}`);
@@ -36,7 +36,10 @@ function ofSeed(seed: Buffer): KeyObject {
   return createPrivateKey({ key: Buffer.concat([PKCS8_PREFIX, seed]), format: 'der', type: 'pkcs8' });
 }
 
-/** OpenSSH's PROTOCOL.key, which node:crypto does not read. @returns the seed of the key */
+/**
+ * Parses the format of OpenSSH's PROTOCOL.key, which node:crypto does not support.
+ * @returns the seed of the key
+ */
 function readOpenssh(bytes: Buffer): Buffer {
   const incomplete = `a complete private key; ${MAKE}`;
   if (!bytes.subarray(0, OPENSSH_MAGIC.length).equals(OPENSSH_MAGIC)) throw new UnusableKey(incomplete);
@@ -44,7 +47,7 @@ function readOpenssh(bytes: Buffer): Buffer {
   const [cipher, , , count] = [outer.string()?.toString(), outer.string(), outer.string(), outer.number()];
   if (cipher !== undefined && cipher !== 'none') throw new UnusableKey(ENCRYPTED);
   outer.string();
-  // Two equal random numbers come first. They only reveal a wrong passphrase.
+  // Two equal random numbers come first. They only serve to detect a wrong passphrase.
   const inner = new SshFields(outer.string()?.subarray(8) ?? Buffer.alloc(0));
   const [type, , secret] = [inner.string()?.toString(), inner.string(), inner.string()];
   if (type !== undefined && type !== ED25519) throw new UnusableKey(`an ed25519 key, not ${type}; ${MAKE}`);
@@ -52,7 +55,7 @@ function readOpenssh(bytes: Buffer): Buffer {
   return secret.subarray(0, RAW_KEY_LENGTH);
 }
 
-const PUBLIC = 'public ed25519 keys: lines such as `ssh-ed25519 AAAA…`, PEM, or files with them';
+const PUBLIC = 'ed25519 public keys: lines such as `ssh-ed25519 AAAA…`, PEM, or files that contain them';
 
 /**
  * All public keys in a text: PEM, or lines as in `id_ed25519.pub`, `authorized_keys` and `allowed_signers`.
@@ -65,7 +68,7 @@ export function parsePublicKeys(text: string): string[] {
   const lines = text.replaceAll(/-----BEGIN PUBLIC KEY-----(.*?)-----END PUBLIC KEY-----/gs, (_, body: string) => {
     const der = Buffer.from(body.replaceAll(/\\[rn]|\s/g, ''), 'base64');
     const key = attempt(() => createPublicKey({ key: der, format: 'der', type: 'spki' }));
-    if (key === undefined) throw new UnusableKey('a complete public key in PEM');
+    if (key === undefined) throw new UnusableKey('a complete public key in PEM format');
     keys.push(publicKeyLine(requireEd25519(key).export({ type: 'spki', format: 'der' }).subarray(-RAW_KEY_LENGTH)));
     return '\n';
   });
@@ -83,7 +86,7 @@ function parseLine(line: string): string {
     throw new UnusableKey(other === undefined || other === 'ssh-ed25519' ? PUBLIC : `ed25519 keys, not ${other}`);
   }
   const raw = rawPublicKey(Buffer.from(body, 'base64'));
-  if (raw === undefined) throw new UnusableKey('complete public keys without typing errors');
+  if (raw === undefined) throw new UnusableKey('complete public keys without typos');
   return publicKeyLine(raw);
 }
 
@@ -92,7 +95,7 @@ function requireEd25519(key: KeyObject): KeyObject {
   throw new UnusableKey(`an ed25519 key, not ${key.asymmetricKeyType ?? 'another kind'}; ${MAKE}`);
 }
 
-/** The errors of OpenSSL name no cause that a user could use. */
+/** OpenSSL errors give no cause that would help a user, so they are dropped. */
 function attempt<Value>(work: () => Value): Value | undefined {
   try {
     return work();

@@ -1,4 +1,4 @@
-/** Translates schedules of k3s, Kubernetes and other programs into valid cron expressions. */
+/** Translates schedules from k3s, Kubernetes and other tools into valid cron expressions. */
 import { checkCron } from './cron.ts';
 import { didYouMean } from './suggest.ts';
 import { parseDuration } from './units.ts';
@@ -24,7 +24,7 @@ const BOUNDS = [
 
 const MINUTE_MS = 60_000;
 
-/** Translates `@daily` and `@every 6h`. Undefined if it is no such word, or if cron has no such interval. */
+/** Translates `@daily` and `@every 6h`. Returns undefined for an unknown nickname, or an interval that cron cannot express. */
 export function fromNickname(text: string): string | undefined {
   const [word = '', time = ''] = text.trim().split(/\s+/);
   return word === '@every' ? fromInterval(time) : NICKNAMES[word.toLowerCase()];

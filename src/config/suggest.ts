@@ -1,4 +1,4 @@
-/** The most similar known word, or undefined if none is similar. */
+/** Returns the most similar known word, or undefined if none is similar. */
 export function closest(word: string, known: Iterable<string>): string | undefined {
   let best: string | undefined;
   // Up to a third of the letters may be wrong.
@@ -14,7 +14,7 @@ export function closest(word: string, known: Iterable<string>): string | undefin
   return best;
 }
 
-/** Levenshtein distance in which two swapped letters are one mistake. */
+/** Levenshtein distance in which two swapped letters count as one edit. */
 export function editDistance(a: string, b: string): number {
   let before: number[] = [];
   let row = Array.from({ length: b.length + 1 }, (_, index) => index);
@@ -35,7 +35,7 @@ function simple(word: string): string {
   return word.toLowerCase().replaceAll(/[-_ ]/g, '');
 }
 
-/** `a, b or c`. */
+/** Formats a list as `a, b or c`. */
 export function oneOf(words: readonly string[]): string {
   return words.length < 2 ? (words[0] ?? '') : `${words.slice(0, -1).join(', ')} or ${words.at(-1)!}`;
 }

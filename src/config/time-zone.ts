@@ -1,10 +1,10 @@
 /**
- * Warns of ambiguous time zones and corrects invalid ones. In Shanghai `date` prints `CST`, but Intl reads that as Chicago.
- * And `Etc/GMT+8` is 8 hours behind UTC, because POSIX reverses the sign.
+ * Warns about ambiguous time zones and suggests corrections for invalid ones. In Shanghai, `date` prints `CST`, but
+ * Intl reads that as Chicago. `Etc/GMT+8` is 8 hours behind UTC, because POSIX reverses the sign.
  */
 import { closest, oneOf } from './suggest.ts';
 
-/** Zones by abbreviation (IANA's database of 2026), the most likely one first. */
+/** Zones by abbreviation (IANA database of 2026), the most likely one first. */
 const ABBREVIATIONS: Readonly<Record<string, readonly string[]>> = {
   ACDT: ['Australia/Adelaide'],
   ACST: ['Australia/Adelaide', 'Australia/Darwin'],
@@ -85,7 +85,7 @@ const PLACES: Readonly<Record<string, string>> = {
   'Pacific/Auckland': 'wellington christchurch newzealand',
 };
 
-/** The zone with the most people for each offset from UTC, without summer time. */
+/** The most populous zone for each UTC offset, ignoring daylight saving time. */
 const BY_OFFSET: Readonly<Record<string, string>> = {
   '-10': 'Pacific/Honolulu',
   '-9': 'America/Anchorage',
@@ -120,7 +120,7 @@ const RENAMED: Readonly<Record<string, string>> = {
   'Europe/Kiev': 'Europe/Kyiv',
 };
 
-/** A warning about an ambiguous time zone. */
+/** Returns a warning if the time zone is ambiguous. */
 export function ambiguousZone(name: string): string | undefined {
   const likely = AMBIGUOUS[name.toUpperCase()];
   if (likely !== undefined) {
@@ -137,7 +137,7 @@ export function ambiguousZone(name: string): string | undefined {
   return `${name} is UTC${meant}${hours}, because the sign in such names is reversed${place}`;
 }
 
-/** Corrects an invalid time zone. */
+/** Suggests a correction for an invalid time zone. */
 export function suggestZone(name: string): string | undefined {
   const known = byOffset(name) ?? (ABBREVIATIONS[name.toUpperCase()] ?? AMBIGUOUS[name.toUpperCase()])?.[0];
   if (known !== undefined) return known;
@@ -156,7 +156,7 @@ export function suggestZone(name: string): string | undefined {
   return word === undefined ? undefined : near.find((zone) => placeOf(zone) === word);
 }
 
-/** Reads `UTC+8`, `GMT+08:00` and `+0530`. In `CST-8`, as in the variable TZ, the sign is reversed. */
+/** Parses `UTC+8`, `GMT+08:00` and `+0530`. In `CST-8`, as in the TZ environment variable, the sign is reversed. */
 function byOffset(name: string): string | undefined {
   const [, letters = '', sign, hours, minutes = '00'] = /^([A-Za-z]{0,5})([+-])(\d{1,2}):?(\d\d)?$/.exec(name) ?? [];
   if (hours === undefined) return undefined;
@@ -165,7 +165,7 @@ function byOffset(name: string): string | undefined {
   return BY_OFFSET[`${shown}${Number(hours)}${minutes === '00' ? '' : `:${minutes}`}`];
 }
 
-/** `buenosaires` for `America/Argentina/Buenos_Aires` and `buenos aires`. */
+/** Returns `buenosaires` for `America/Argentina/Buenos_Aires` and `buenos aires`. */
 function placeOf(name: string): string {
   return name
     .split('/')

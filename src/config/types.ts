@@ -1,6 +1,6 @@
 /**
- * The configuration after validation. Its types follow from the tables of options, which describe each value, and from the
- * functions that complete them. Names that end in `Ms` are milliseconds, sizes are bytes, and paths are absolute.
+ * The configuration after validation. Its types are derived from the option tables, which describe each value, and from
+ * the functions that complete them. Names that end in `Ms` are milliseconds, sizes are bytes, and paths are absolute.
  */
 import type { buildCluster } from './build-cluster.ts';
 import type { buildDaemon } from './build-daemon.ts';
@@ -19,7 +19,7 @@ export interface Config extends ReturnType<typeof buildDaemon> {
   /** Path of the configuration file, if there is one. */
   readonly file: string | undefined;
   readonly clusters: Readonly<Record<string, ClusterConfig>>;
-  /** With `watch`: the settings of each cluster that is only known from the stores. It has no endpoints. */
+  /** With `watch`, the settings for all clusters that are known only from the stores. They have no endpoints. */
   readonly watched?: ClusterConfig | undefined;
   readonly stores: Readonly<Record<string, StoreConfig>>;
 }

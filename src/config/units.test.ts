@@ -124,9 +124,9 @@ describe('sizes', () => {
 
 test.each([
   [192_000, '3m12s ago'],
-  // The clock of another machine.
+  // Clock skew between hosts.
   [-2_000, '0ms ago'],
   [-365 * 86_400_000, '365d in the future'],
-])('a time that is %d ms old is told as %s', (ms, text) => {
+])('an age of %d ms is shown as %s', (ms, text) => {
   expect(formatAgo(ms)).toBe(text);
 });

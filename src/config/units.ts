@@ -1,6 +1,7 @@
 /**
- * Parses and formats durations and sizes. The spelling is that of Go's time.ParseDuration and of Kubernetes, plus days and
- * weeks: `90s`, `1d12h`, `8GiB` (powers of 1024), `500MB` (powers of 1000). Case matters, because `1M` could be a month.
+ * Parses and formats durations and sizes. The syntax is that of Go's time.ParseDuration and of Kubernetes, plus days
+ * and weeks: `90s`, `1d12h`, `8GiB` (powers of 1024), `500MB` (powers of 1000). Units are case-sensitive, because `1M`
+ * could mean a month.
  */
 
 /** Largest first, as in `1d12h`. */
@@ -40,7 +41,7 @@ export function parseDuration(text: string): number | undefined {
   return wholeNumber(sum);
 }
 
-/** Exact: `36h` becomes `1d12h`. */
+/** Formats a duration exactly: `36h` becomes `1d12h`. */
 export function formatDuration(ms: number): string {
   if (!Number.isFinite(ms)) return String(ms);
   let rest = Math.round(Math.abs(ms));
@@ -56,7 +57,7 @@ export function formatDuration(ms: number): string {
   return ms < 0 ? `-${text}` : text;
 }
 
-/** Rounded to at most two units: `1.2s`, `3m12s`, `12d4h`. */
+/** Formats a duration rounded to at most two units: `1.2s`, `3m12s`, `12d4h`. */
 export function formatDurationShort(ms: number): string {
   const sign = ms < 0 ? '-' : '';
   const length = Math.abs(ms);
@@ -75,10 +76,10 @@ export function formatDurationShort(ms: number): string {
   return `${sign}${Math.round(length)}ms`;
 }
 
-/** Clocks of two machines differ a little. */
+/** Allows for clock skew between hosts. */
 const SAME_MOMENT_MS = 60_000;
 
-/** `3m12s ago`, or `3m12s in the future` after a clock was wrong. */
+/** Formats an age as `3m12s ago`, or as `3m12s in the future` if a clock was wrong. */
 export function formatAgo(ms: number): string {
   return ms < -SAME_MOMENT_MS ? `${formatDurationShort(-ms)} in the future` : `${formatDurationShort(Math.max(0, ms))} ago`;
 }
@@ -92,7 +93,7 @@ export function parseBytes(text: string): number | undefined {
   return unit === undefined ? undefined : wholeNumber(Number(match[1]) * unit[1]);
 }
 
-/** Exact: `8GiB`, `500MB`, `1025B`. */
+/** Formats a size exactly: `8GiB`, `500MB`, `1025B`. */
 export function formatBytesExact(bytes: number): string {
   for (const [unit, size] of SIZE_UNITS) {
     if (bytes >= size && bytes % size === 0) return `${bytes / size}${unit}`;
@@ -100,7 +101,7 @@ export function formatBytesExact(bytes: number): string {
   return `${bytes}B`;
 }
 
-/** Rounded to three digits: `1.24 GiB`. */
+/** Formats a size rounded to three digits: `1.24 GiB`. */
 export function formatBytes(bytes: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
   let value = Math.abs(bytes);
@@ -150,10 +151,10 @@ function wholeNumber(value: number): number | undefined {
   return Number.isSafeInteger(rounded) && Math.abs(value - rounded) < 1e-3 ? rounded : undefined;
 }
 
-/** How much history of etcd to keep. */
+/** How much etcd history to keep. */
 export type History = { readonly revisions: number } | { readonly ms: number };
 
-/** Parses `10000` or `10m`. Refuses 0, because a compaction of all history is never meant. */
+/** Parses `10000` or `10m`. Rejects 0, because compacting all history is never intended. */
 export function parseHistory(value: unknown): History | undefined {
   if (typeof value !== 'string' && typeof value !== 'number') return undefined;
   const text = String(value);

@@ -1,8 +1,8 @@
-/** The configuration of a section. Its type follows from the table of options, so that an option stands in one place. */
+/** The configuration of a section. Its type is derived from the option table, so that each option is defined only once. */
 import type { FormatName, Option, RawValue } from './option.ts';
 import type { History } from './units.ts';
 
-/** A secret is read again for each use, so that changed files take effect. Never print it. */
+/** A secret is re-read for each use, so that changed files take effect. Never print it. */
 export interface Secret {
   /** For messages: `file /etc/x`, `environment ETCDCTL_PASSWORD`, `credential etcd-password`. */
   readonly origin: string;
@@ -13,24 +13,24 @@ export interface Secret {
 }
 
 export interface Schedule {
-  /** Undefined = off. */
+  /** Undefined if the schedule is off. */
   readonly cron: string | undefined;
   readonly timeZone: string;
   readonly jitterMs: number;
 }
 
-/** A period that starts by schedule. */
+/** A period that starts on a schedule. */
 export interface TimeWindow {
   readonly cron: string;
   readonly timeZone: string;
   readonly lengthMs: number;
 }
 
-/** Types of the values. Those of other formats are texts. */
+/** The value type of each format. All other formats are strings. */
 interface Types {
   boolean: boolean;
   count: number;
-  /** 0 to 1. */
+  /** A fraction from 0 to 1. */
   percent: number;
   history: History;
   /** In milliseconds. */
@@ -40,7 +40,7 @@ interface Types {
   secret: Secret;
   cron: Schedule;
   window: TimeWindow | undefined;
-  /** Undefined = off. */
+  /** Undefined if the listener is off. */
   listen: string | undefined;
   endpoints: readonly string[];
   names: readonly string[];
@@ -72,7 +72,7 @@ type Tree<Flat> = {
     : Flat[Path];
 };
 
-/** The name of an option's value. */
+/** Returns the name of the field that holds an option's value. */
 export function fieldOf({ path, format }: { readonly path: string; readonly format: FormatName }): string {
   return format === 'duration' ? `${path}Ms` : path;
 }

@@ -26,11 +26,11 @@ test('a configuration with `watch` needs no cluster, and no etcd', () => {
     clusters: {},
     watched: { endpoints: [], coordinate: false, backup: { isAgeKnown: false, stores: ['bucket'] } },
   });
-  // Reading all databases costs traffic, so it must be asked for.
+  // Reading all databases costs traffic, so it is opt-in.
   expect(config.watched).toMatchObject({ verify: { schedule: { cron: undefined } }, drill: { schedule: { cron: undefined } } });
 });
 
-test('without `watch`, an empty `clusters` is an error that names it', () => {
+test('without `watch`, an empty `clusters` is an error that mentions `watch`', () => {
   for (const text of [STORES, `clusters: {}\n${STORES}`, `watch: false\nclusters:\n${STORES}`])
     expect(() => load(text)).toThrow(/clusters .*expected at least one cluster.*`watch: true`/s);
 });
@@ -46,7 +46,7 @@ test('a mistake in `watch`, `clusters` or `stores` is one error', () => {
     expect(() => load(text)).toThrow(/has an error: (watch|clusters\.Main|stores\.Bucket) /i);
 });
 
-test('watched clusters have the options of configured ones that need no etcd', () => {
+test('watched clusters have the cluster options that need no etcd', () => {
   const watched = `watched:
   backup: {maxAge: 26h, timeZone: Europe/Berlin}
   verify: {schedule: '30 5 * * *', level: content}

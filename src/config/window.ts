@@ -9,7 +9,7 @@ export interface WindowClock {
   readonly nextMs: number | undefined;
 }
 
-/** Whether a quiet time for proofs or maintenance is open. */
+/** Determines whether a proof or maintenance window is open. */
 export function windowAt(window: TimeWindow | undefined, nowMs: number): WindowClock {
   if (window === undefined) return { open: false, beganMs: undefined, nextMs: undefined };
   const runs = runsOf(window.cron, window.timeZone);

@@ -1,4 +1,4 @@
-/** Reads a configuration file and reports unknown keys and wrong structure. schema.ts checks the values. */
+/** Reads a configuration file and reports unknown keys and structural errors. schema.ts validates the values. */
 import { createRequire } from 'node:module';
 import type { Document, ErrorCode, LineCounter, Node, YAMLMap } from 'yaml';
 import { NAME, NAME_EXPECTED } from './address.ts';
@@ -17,7 +17,7 @@ export function yaml(): typeof import('yaml') {
 }
 
 export interface FileSection {
-  /** Undefined for a store of unknown type, which is already reported. */
+  /** Undefined for a store of unknown type, which has already been reported. */
   readonly scope: Scope | undefined;
   readonly given: ReadonlyMap<string, GivenValue>;
   readonly origin: Origin;
@@ -31,25 +31,28 @@ export interface FileContent {
   readonly stores: ReadonlyMap<string, FileSection>;
 }
 
-/** Replace the messages of the library, which quote the file and could show a password. */
+/** These replace the library's messages, which quote the file and could reveal a password. */
 const YAML_ERRORS: Partial<Record<ErrorCode, string>> = {
   DUPLICATE_KEY: 'each key only once',
   TAB_AS_INDENT: 'spaces instead of tabs at the start of a line',
   BAD_INDENT: 'lines of one map or list to start in the same column',
-  BAD_ALIAS: 'the name of an anchor after *; put quotes around a text that starts with *',
-  BAD_SCALAR_START: 'quotes around a text that starts with @, ` or %',
-  TAG_RESOLVE_FAILED: 'no tag; put quotes around a text that starts with !',
-  MISSING_CHAR: 'the other half of a pair of quotes or brackets, or a space or comma',
+  BAD_ALIAS: 'the name of an anchor after *; quote a string that starts with *',
+  BAD_SCALAR_START: 'quotes around a string that starts with @, ` or %',
+  TAG_RESOLVE_FAILED: 'no tag; quote a string that starts with !',
+  MISSING_CHAR: 'a matching quote or bracket, or a space or comma',
   MULTIPLE_DOCS: 'one document, without --- in the middle',
-  BAD_DQ_ESCAPE: 'a valid escape after \\ in double quotes; single quotes take \\ as it is',
-  BLOCK_AS_IMPLICIT_KEY: 'one "key: value" per line; put quotes around a text with ": " in it',
+  BAD_DQ_ESCAPE: 'a valid escape after \\ in double quotes; in single quotes, \\ is literal',
+  BLOCK_AS_IMPLICIT_KEY: 'one "key: value" per line; quote a string that contains ": "',
   MULTILINE_IMPLICIT_KEY: '"key: value" on one line',
 };
 
-/** Web pages and text programs put such spaces and invisible characters into a copied line, and Chinese keyboards the wide space and colon. */
+/**
+ * Web pages and word processors put such spaces and invisible characters into pasted lines. Chinese input methods
+ * produce the full-width space and colon.
+ */
 const DISGUISED = /[\u00a0\u2000-\u200f\u202f\u205f-\u2064\u3000\ufeff]|(?<=^[\s\w.-]+)\uff1a/u;
 
-/** @returns what was expected, if the line has a character that looks like another one or like nothing */
+/** @returns what was expected, if the line has a look-alike or invisible character */
 function disguise(line: string): string | undefined {
   const [found] = DISGUISED.exec(line.replace(/(?:^|\s)#.*/u, '')) ?? [];
   if (found === undefined) return undefined;
@@ -83,11 +86,11 @@ class FileReader {
   read(text: string): FileContent {
     const before = this.#problems.length;
     const content = this.#read(text);
-    // Such a line does not say what its writer sees.
+    // A line with a look-alike character does not mean what its author sees.
     const lines = text.split('\n');
     for (const [index, problem] of this.#problems.entries()) {
       const expected = index < before || problem.origin.kind !== 'file' ? undefined : disguise(lines[problem.origin.line - 1] ?? '');
-      if (expected !== undefined) this.#problems[index] = { ...problem, value: undefined, expected, suggestion: 'type this line anew' };
+      if (expected !== undefined) this.#problems[index] = { ...problem, value: undefined, expected, suggestion: 'retype this line' };
     }
     return content;
   }
@@ -144,7 +147,7 @@ class FileReader {
         const names = [...known, ...Object.keys(nested)];
         // The key may be right but in the wrong group.
         const meant = closest(key, names) ?? options.find((candidate) => candidate.path.split('.').at(-1) === key)?.path;
-        // The value is not shown: that of a mistyped `passwrod` is a password.
+        // The value is not shown: for a misspelled `passwrod`, it is a password.
         const expected = meant === undefined ? `one of ${names.toSorted().join(', ')}` : 'a known key';
         this.#problems.push({ path, origin, expected, suggestion: didYouMean(meant) });
       }
@@ -173,7 +176,7 @@ class FileReader {
       const map = this.#asMap(this.#resolveAlias(pair.value as Node | null), path, 'a map of options', place);
       const scope = map === undefined ? undefined : scopeOf(map);
       const given = new Map<string, GivenValue>();
-      // An invalid section keeps its name, so that references to it are no further errors.
+      // An invalid section keeps its name, so that references to it cause no further errors.
       sections.set(name, { scope, given, origin: place });
       if (map === undefined) continue;
       if (scope === undefined) this.#reportType(map, path, place);
@@ -208,7 +211,7 @@ class FileReader {
     if (value !== undefined) return { value, origin };
     const kind = yaml().isMap(node) ? 'a map' : isList ? 'a list of other values' : 'nothing';
     const suggestion = kind === 'nothing' ? 'remove the key to use its default' : undefined;
-    this.#problems.push({ path, origin, value: kind, expected: takesList ? 'a list of texts' : 'a single value', suggestion });
+    this.#problems.push({ path, origin, value: kind, expected: takesList ? 'a list of strings' : 'a single value', suggestion });
     return undefined;
   }
 
@@ -231,7 +234,7 @@ class FileReader {
   }
 }
 
-/** Keeps numbers as text: the password `007` must not become `7`. */
+/** Keeps numbers as strings: the password `007` must not become `7`. */
 function scalarValue(node: Node | null): string | boolean | undefined {
   if (!yaml().isScalar(node)) return undefined;
   if (typeof node.value === 'number' || typeof node.value === 'bigint') return node.source ?? String(node.value);
@@ -239,7 +242,7 @@ function scalarValue(node: Node | null): string | boolean | undefined {
 }
 
 function keyText(key: unknown): string {
-  if (!yaml().isScalar(key)) return '(a key that is not text)';
+  if (!yaml().isScalar(key)) return '(a key that is not a string)';
   return typeof key.value === 'string' ? key.value : (key.source ?? String(key.value));
 }
 
