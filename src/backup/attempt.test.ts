@@ -64,7 +64,7 @@ function optionsFor(changes: Partial<ReceiveOptions>): ReceiveOptions {
   };
 }
 
-/** A slow store. `report` tells its progress, and `finish` ends the upload. */
+/** A slow store. `report` reports upload progress, and `finish` completes the upload. */
 function slowStore(name: string): { readonly store: Store; report: (bytes: number) => void; finish: () => void } {
   const done = Promise.withResolvers<void>();
   const inner = memoryStore(name);
@@ -84,14 +84,20 @@ function slowStore(name: string): { readonly store: Store; report: (bytes: numbe
   };
 }
 
-test('an upload that goes on after the stream reports its progress', async () => {
+test('an upload that continues after the stream has ended reports its progress', async () => {
   const events: ProgressEvent[] = [];
   const slow = slowStore('s3');
   const attempt = await receiveSnapshot(optionsFor({ stores: [slow.store], progress: (event) => events.push(event) }));
   expect(events.map(({ step }) => step)).not.toContain('upload');
   const left = attempt.sealed.storedBytes - 10;
   slow.report(30);
-  expect(events.at(-1)).toEqual({ step: 'upload', message: 'sending the rest to s3', bytes: 20, totalBytes: left, subject: 's3' });
+  expect(events.at(-1)).toEqual({
+    step: 'upload',
+    message: 'uploading the remaining data to s3',
+    bytes: 20,
+    totalBytes: left,
+    subject: 's3',
+  });
   slow.report(40); // too soon after the last report
   expect(events.at(-1)).toMatchObject({ bytes: 20 });
   slow.finish();
@@ -100,7 +106,7 @@ test('an upload that goes on after the stream reports its progress', async () =>
   await attempt.dispose();
 });
 
-test('stores show a snapshot only after a check of the whole file', async () => {
+test('a snapshot becomes visible in a store only after the whole file was scanned', async () => {
   const store = memoryStore('s3');
   const received = await receiveSnapshot(optionsFor({ stores: [store] }));
   expect(received.head.revision).toBe(26n);
@@ -111,10 +117,10 @@ test('stores show a snapshot only after a check of the whole file', async () => 
   await attempt.dispose();
 });
 
-test('a damaged snapshot is a failure of the member, and is kept if there is no other member', async () => {
+test('a damaged snapshot counts as a member failure, and is kept if no other member is left', async () => {
   const bytes = Buffer.from(database);
   const [firstLeaf] = [...kinds.keys()];
-  bytes[firstLeaf! * pageSize + 16 + 7] = 0xff; // its first record reaches beyond it; the head needs only the last leaf
+  bytes[firstLeaf! * pageSize + 16 + 7] = 0xff; // its first record overflows the page; the head needs only the last leaf
   const uploads = memoryStore('s3');
   const refused = await receiveSnapshot(optionsFor({ client: memberWith(bytes), stores: [uploads] }));
   const error: unknown = await refused.examine(false).catch((thrown: unknown) => thrown);

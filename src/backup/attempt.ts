@@ -1,6 +1,6 @@
 /**
- * One attempt to take a backup from one member. The stream goes through the spool to all stores at
- * the same time. No store shows any of it before the snapshot was judged and examined.
+ * One attempt to take a backup from one member. The stream goes through the spool to all stores concurrently. The data
+ * becomes visible in a store only after the snapshot has passed the history check and the integrity scan.
  */
 import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
@@ -27,7 +27,7 @@ const PROGRESS_INTERVAL_MS = 100;
 export interface ReceiveOptions {
   readonly client: MemberClient;
   readonly member: string;
-  /** Of the data object. */
+  /** The key of the data object. */
   readonly key: string;
   readonly spoolFolder: string;
   readonly spoolName: string;
@@ -37,7 +37,7 @@ export interface ReceiveOptions {
   readonly expectedBytes: number;
   /** Bytes per second; 0 means no limit. */
   readonly maxRate: number;
-  /** Called with the exact size after the first message. Throws when the disk has no room. */
+  /** Called with the exact size after the first message. Throws if the disk has too little free space. */
   readonly requireRoom: (plainBytes: number) => Promise<void>;
   readonly progress: (event: ProgressEvent) => void;
   readonly logger: Logger;
@@ -57,34 +57,34 @@ export interface StoreResult {
 
 export type UploadResult = StoreResult & { readonly object?: StoredObject };
 
-/** A whole snapshot in the spool. No store shows it before {@link Received.examine} has accepted it. */
+/** A complete snapshot in the spool. It is not visible in any store until {@link Received.examine} has accepted it. */
 export interface Received {
   readonly sealed: Sealed;
   readonly db: Bolt;
   readonly head: Head;
-  /** What a member must know to predict how long it hashes its data. */
+  /** The input for predicting how long HashKV takes on a member. */
   readonly keys: Keys;
   /** The plain bytes from the spool. Do not use it after `dispose`. */
   readonly file: RandomAccess;
   readonly storageVersion: string | undefined;
-  /** Slow stores may still be taking the data. */
+  /** Uploads to slow stores may still be running. */
   readonly uploads: readonly Promise<UploadResult>[];
-  /** Also sends the data to a store that was not there at first. */
+  /** Starts an upload to a store that was unavailable at first. */
   readonly uploadTo: (store: Store) => Promise<UploadResult>;
   readonly streamMs: number;
   /**
-   * Checks the whole file. Then the stores may complete their uploads.
-   * @param lastResort there is no other member, so a damaged snapshot is kept too
+   * Scans the whole file, and then allows the uploads to complete.
+   * @param lastResort no other member is left, so even a damaged snapshot is kept
    */
   readonly examine: (lastResort: boolean) => Promise<AttemptResult>;
-  /** Ends running uploads and removes the spool. */
+  /** Aborts running uploads and removes the spool. */
   readonly dispose: (reason?: Error) => Promise<void>;
 }
 
 export interface AttemptResult extends Received {
-  /** A failure only as a last resort. Reads the spool, so do not use it after `dispose`. */
+  /** Holds a failure only for a last-resort snapshot. Reads the spool, so do not use it after `dispose`. */
   readonly examined: Examined | { readonly failure: WardenError };
-  /** Frees the memory that hashes need, when none is needed any more. */
+  /** Frees the memory used for computing hashes. Call it once no more hashes are needed. */
   readonly forget: () => Promise<void>;
 }
 
@@ -97,13 +97,13 @@ export class StreamFailed extends Error {
   }
 }
 
-/** @returns why this member gave no usable snapshot. Undefined: another one would not help */
+/** @returns why this member delivered no usable snapshot, or undefined if trying another member would not help */
 export function faultOfMember(error: unknown): Error | undefined {
   if (error instanceof StreamFailed) return error.cause;
   return isOfTheFile(error) ? error : undefined;
 }
 
-/** @throws StreamFailed, or a WardenError for a wrong file or a failure of this machine */
+/** @throws StreamFailed, or a WardenError for an invalid file or a failure on this host */
 export async function receiveSnapshot(options: ReceiveOptions): Promise<Received> {
   const started = performance.now();
   const stop = new AbortController();
@@ -114,7 +114,7 @@ export async function receiveSnapshot(options: ReceiveOptions): Promise<Received
     scratch: createScratch(options.spoolFolder, { encrypted: options.recipients.length > 0 }),
     seed: randomInt(2 ** 32),
     freeMemory: collectGarbage,
-    // Meanwhile, a member is asked for its hash, and stores take the data.
+    // Yield, so that the HashKV request and the uploads make progress during the scan.
     rest: () => setImmediate(),
   });
   const sealer = await createSealer({
@@ -136,7 +136,7 @@ export async function receiveSnapshot(options: ReceiveOptions): Promise<Received
   async function dispose(reason: Error = new WardenError('interrupted', 'the backup ended before this upload')): Promise<void> {
     accepted.reject(reason);
     stop.abort(reason);
-    // The uploads read the spool, so they must end before it is removed.
+    // The uploads read the spool, so they must finish before it is removed.
     await Promise.all(uploads);
     await examination?.close();
     await archive?.close();
@@ -174,7 +174,7 @@ export async function receiveSnapshot(options: ReceiveOptions): Promise<Received
           await examination?.close();
           examination = undefined;
           if ('hashKv' in result.examined)
-            result.examined = { ...result.examined, hashKv: () => Promise.reject(new Error('the hash was forgotten')) };
+            result.examined = { ...result.examined, hashKv: () => Promise.reject(new Error('the hash data was already released')) };
         },
       };
       accepted.resolve();
@@ -189,17 +189,16 @@ export async function receiveSnapshot(options: ReceiveOptions): Promise<Received
 
 async function openDatabase(archive: OpenArchive, signal: AbortSignal): Promise<Bolt> {
   const db = await openBolt(archive, signal);
-  // The stream had the announced length. The database also has a length of its own: its pages up
-  // to the last used one.
+  // The stream had the announced length. The database also records its own length: all pages up to the last used one.
   if (db.length + TRAILER_LENGTH === archive.size) return db;
   throw new WardenError(
     'snapshot-wrong-length',
     `the snapshot has ${archive.size} bytes, but its database and trailer have ${db.length} + ${TRAILER_LENGTH}`,
-    { hint: 'this member did not send its whole database; back up another one with --member' },
+    { hint: 'this member did not send its complete database; back up a different member with --member' },
   );
 }
 
-/** If this is the last member, a damaged backup is better than none. */
+/** On the last available member, a damaged backup is better than none. */
 async function checkContent(
   lastResort: boolean,
   examination: Examination,
@@ -227,7 +226,7 @@ const OF_THE_FILE: ReadonlySet<string> = new Set([
   'verification-failed',
 ]);
 
-/** Failures of this machine. Another member would not help. */
+/** Failures on this host, for which trying another member would not help. */
 const OF_THIS_MACHINE: ReadonlySet<string> = new Set(['disk-full', 'disk-failed', 'interrupted', 'refused', 'permission-denied']);
 
 async function takeStream(
@@ -252,8 +251,8 @@ async function takeStream(
 }
 
 /**
- * Reports an upload only after the stream has ended, and counts from there. An upload may go on for
- * hours, and the daemon takes a silent job for a stalled one.
+ * Reports the progress of an upload only after the stream has ended, and counts from there. An upload may take hours,
+ * and the daemon treats a job without progress as stalled.
  */
 function uploadProgress(
   store: string,
@@ -268,13 +267,13 @@ function uploadProgress(
     if (all === undefined) before = bytes;
     else if (now - reportedAt >= PROGRESS_INTERVAL_MS) {
       reportedAt = now;
-      const message = `sending the rest to ${store}`;
+      const message = `uploading the remaining data to ${store}`;
       report({ step: 'upload', message, bytes: bytes - before, totalBytes: all - before, subject: store });
     }
   };
 }
 
-/** Never rejects, so that the other stores go on. */
+/** Never rejects, so that the uploads to the other stores continue. */
 export async function upload(
   store: Store,
   { key, logger }: Pick<ReceiveOptions, 'key' | 'logger'>,
@@ -286,7 +285,7 @@ export async function upload(
   } catch (thrown) {
     const error = errorDetails(thrown);
     if (!options.signal.aborted)
-      logger.error({ store: store.name, code: error.code, err: asError(thrown) }, 'the store did not take the backup');
+      logger.error({ store: store.name, code: error.code, err: asError(thrown) }, 'failed to upload the backup to the store');
     return { store: store.name, outcome: 'failed', error };
   }
 }

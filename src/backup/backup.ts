@@ -1,6 +1,6 @@
 /**
- * Takes one backup: lock the cluster, receive a snapshot, judge it, examine it, prove it, publish it. No store ever
- * shows an incomplete backup, because the data comes first, then the acceptance of a new
+ * Takes one backup: locks the cluster, receives a snapshot, checks its history, scans it, proves it and publishes it.
+ * An incomplete backup is never visible in a store, because the data is written first, then the acceptance of a new
  * generation, and the manifest last.
  */
 import { randomBytes } from 'node:crypto';
@@ -57,33 +57,32 @@ export type { BackupResult } from './manifest.ts';
 
 export interface BackupRequest extends HistoryRequest {
   readonly label?: string | undefined;
-  /** The time of the schedule (RFC 3339). The backup is skipped if another daemon has taken it. */
+  /** The scheduled time (RFC 3339). The backup is skipped if another daemon has already taken it. */
   readonly slot?: string | undefined;
   /**
-   * After one store has the backup, the others get time until then (RFC 3339). The daemon copies
-   * the backup to them later. Without this, they get the time limit of the backup.
+   * Once one store has the backup, the other stores have until this deadline (RFC 3339). The daemon copies the backup
+   * to them later. Without a deadline, the backup timeout applies.
    */
   readonly leaveBy?: string | undefined;
   /**
-   * Who builds the key index. `now`: this job, which is the default. `later`: an `index` job.
-   * `apart`: an `index` job for a large backup on a local store, because one process would need the
-   * memory for both. Only this job can index an encrypted backup without a private key, so it
-   * always does.
+   * Which job builds the key index. `now` (default): this job. `later`: an `index` job. `apart`: an `index` job if the
+   * backup is large and on a local store, because a single process would need the memory for both. Without a private
+   * key, only this job can index an encrypted backup, so it always does.
    */
   readonly index?: 'now' | 'later' | 'apart' | undefined;
-  /** If a store is full, first remove backups that the rules of retention allow to remove. */
+  /** If a store is full, first remove the backups that the retention policy allows to be removed. */
   readonly makeRoom?: boolean | undefined;
-  /** A person waits until another process has ended its backup, or other work on the members. */
+  /** A manual backup waits until another process has finished its backup or other work on the members. */
   readonly byHand?: boolean | undefined;
 }
 
 export interface TakenBackup {
   readonly result: BackupResult;
-  /** The earlier listing with this backup. Undefined if retention needs a new one. */
+  /** The earlier listing plus this backup. Undefined if retention needs a fresh listing. */
   readonly catalog?: Catalog | undefined;
 }
 
-/** Longer than `ANSWER_MS`: a backup that does not find its history would begin another one. */
+/** Longer than {@link ANSWER_MS}, because a backup that does not find its history would start a new one. */
 const HISTORY_MS = 30_000;
 
 /**
@@ -100,7 +99,7 @@ export async function runBackup(request: BackupRequest, context: JobContext): Pr
 }
 
 /**
- * As {@link runBackup}, with open stores.
+ * Like {@link runBackup}, but with stores that are already open.
  * @param afterListing called before the backup needs any space
  */
 export async function takeBackup(
@@ -129,8 +128,8 @@ export async function takeBackup(
     return await run.run();
   } catch (error) {
     if (!deadline.aborted || context.signal.aborted) throw error;
-    throw new WardenError('timeout', `the backup of ${name} was not finished after ${backup.timeoutMs / 1000} s`, {
-      hint: 'find the slow step in the log, or raise backup.timeout',
+    throw new WardenError('timeout', `the backup of ${name} timed out after ${backup.timeoutMs / 1000} s`, {
+      hint: 'find the slow step in the log, or increase backup.timeout',
       cause: error,
     });
   } finally {
@@ -150,7 +149,7 @@ interface RunSetting {
   readonly afterListing: ((catalog: Catalog) => Promise<void>) | undefined;
 }
 
-/** What the members are asked with. */
+/** The context for receiving a snapshot from a member. */
 interface ReceiveSetting {
   readonly target: Target;
   readonly view: ClusterView;
@@ -187,18 +186,18 @@ class BackupRun {
   async run(): Promise<TakenBackup> {
     const { request, cluster, access, stores, context, afterListing } = this.#setting;
     const { signal, logger } = context;
-    context.progress({ step: 'choose', message: 'asking the members' });
+    context.progress({ step: 'choose', message: 'querying the members' });
     try {
-      // Both end before a failure is thrown, so that the lock is always released.
+      // Wait for both to settle before throwing, so that the lock is always released.
       const [seen, lock] = await Promise.allSettled([lookAtCluster(access, { signal, logger }), this.#lock.take(signal)]);
       if (seen.status === 'rejected') throw seen.reason;
       if (lock.status === 'rejected') throw lock.reason;
       let view = seen.value;
       this.#lock.requireCluster(view.clusterId);
       for (const remark of remarksOf(view)) this.#warn('cluster', remark);
-      if (this.#lock.missing !== undefined) this.#warn('no-lock', `taken without the lock of the cluster: ${this.#lock.missing}`);
-      // The lock makes the second of two first backups see the first one. Otherwise both would
-      // begin a history.
+      if (this.#lock.missing !== undefined) this.#warn('no-lock', `taken without the cluster lock: ${this.#lock.missing}`);
+      // If two first backups run concurrently, the lock ensures that the second sees the first. Otherwise each would
+      // start its own history.
       const catalog = await ownCatalog(stores, cluster.name, context, {
         cache: catalogCache(context.config),
         // If the fast stores know this history, the slow ones add nothing.
@@ -206,8 +205,8 @@ class BackupRun {
       });
       this.#destinations.dropUnreachable(catalog);
       const { waitedFor } = this.#lock;
-      // Since the members were asked, another process may have moved the leader. Or it has taken a backup, which looks as if the
-      // history had moved back.
+      // Since the members were probed, another process may have transferred leadership. It may also have taken a
+      // backup, which would look as if the history had moved back.
       if (waitedFor !== undefined || detectGeneration(catalog, seenOf(view)).kind === 'new') {
         view = await lookAtCluster(access, { signal, logger });
         this.#lock.requireCluster(view.clusterId);
@@ -240,16 +239,16 @@ class BackupRun {
     const folder = await spoolFolder(this.#destinations.quick, context.config.stateDir);
     await checkSpool(folder, roomFor(largest));
     const addresses = view.members.flatMap(({ askedAt }) => askedAt ?? []);
-    // This reads a file of each process, so the stream does not wait for it.
+    // This reads a file for every process, so the stream does not wait for it.
     const wanted = { endpoints: addresses, clusterIds: [hex(view.clusterId)] };
     const shared = sharedDeviceWarning(folder, cluster.dataDir, wanted, cluster.backup.maxRate).then((warning) => {
       if (warning !== undefined) this.#warn('shared-device', warning);
     });
     const proof = new BackupProof({ cluster, access, view, catalog, lineage: belonging.lineage, folder, context });
-    // Without this revision, only the records of clients are compared with the last backup.
+    // Without this revision, only records written by clients are compared with the last backup.
     const identityRevision = await coordination?.identityRevision(signal).catch((error: unknown) => {
       signal.throwIfAborted();
-      logger.debug({ err: asError(error) }, 'the key that identifies this etcd could not be read');
+      logger.debug({ err: asError(error) }, 'failed to read the key that identifies this etcd cluster');
       return undefined;
     });
     const recorded = lastRecorded(this.#destinations.quick, cluster, context);
@@ -282,7 +281,7 @@ class BackupRun {
       const { attempt } = streamed;
       await check.note(attempt.db, attempt.head);
       const storedFiles = await files?.sealed();
-      // Members hash their data meanwhile.
+      // The members compute their hashes in the meantime.
       const kubernetes = await this.#kubernetesNeeds(attempt, controlPlane, folder, context);
       const verdict = await proof.finish(attempt);
       for (const { code, message } of verdict.warnings) this.#warn(code, message);
@@ -326,7 +325,7 @@ class BackupRun {
     return findNeeds(attempt, { cluster, files, scratchFolder, context, warn: (code, message) => this.#warn(code, message) });
   }
 
-  /** Asks one member after the other, until one has given a snapshot that is whole and continues the history. */
+  /** Tries the members in order until one delivers an intact snapshot that continues the history. */
   async #receive(candidates: readonly Candidate[], setting: ReceiveSetting): Promise<Streamed> {
     const failures: { readonly endpoint: string; readonly error: Error }[] = [];
     for (const candidate of candidates) {
@@ -337,15 +336,15 @@ class BackupRun {
         const error = faultOfMember(thrown);
         if (error === undefined) throw thrown;
         failures.push({ endpoint, error });
-        this.#warn('member-failed', `the stream of ${name || endpoint} failed: ${error.message}`);
-        // No member must hash and stream at the same time.
+        this.#warn('member-failed', `the snapshot stream from ${name || endpoint} failed: ${error.message}`);
+        // A member must not hash and stream at the same time.
         await setting.proof.settled();
       }
     }
     throw noSnapshot(this.#setting.cluster.name, failures);
   }
 
-  /** @param others whether another member can be asked if this one fails */
+  /** @param others whether another member can be tried if this one fails */
   async #receiveFrom(candidate: Candidate, others: boolean, setting: ReceiveSetting): Promise<Streamed> {
     const { target, view, belonging, recorded, check, proof, context } = setting;
     const { received, end } = await receiveFrom(candidate, target, context);
@@ -353,7 +352,7 @@ class BackupRun {
       const { db, head, keys } = received;
       this.#checkRevision(head, candidate, view, belonging, await recorded);
       await check.judge(db, head, candidate, others);
-      // Members hash their data while the rest of the file is examined.
+      // The members compute their hashes while the rest of the file is scanned.
       proof.begin(head, keys, candidate.status);
       const attempt = await received.examine(!others);
       return { candidate, attempt, ...(await end) };
@@ -364,7 +363,7 @@ class BackupRun {
     }
   }
 
-  /** @returns whether backups were removed to make room */
+  /** @returns whether backups were removed to free up space */
   async #checkStores(bytes: number, catalog: Catalog, context: JobContext): Promise<boolean> {
     const { request, cluster, stores } = this.#setting;
     let removed = false;
@@ -386,11 +385,11 @@ class BackupRun {
       const accept = command('etcd-warden', 'accept-cluster', '--cluster', cluster.name);
       this.#warn(
         'history-unclear',
-        `${doubt}; until you accept this backup, retention keeps the newest verified one from before: ${accept}`,
+        `${doubt}; until you accept this backup, retention keeps the newest verified backup before it: ${accept}`,
       );
     }
     if (clusterIdAtEnd !== clusterId)
-      this.#warn('cluster-id-changed', `the cluster id changed during the stream, from ${hex(clusterId)} to ${hex(clusterIdAtEnd)}`);
+      this.#warn('cluster-id-changed', `the cluster ID changed during the stream, from ${hex(clusterId)} to ${hex(clusterIdAtEnd)}`);
     const { head, sealed, streamMs } = attempt;
     logger.info(
       { revision: String(head.revision), bytes: sealed.plainBytes, streamMs: Math.round(streamMs) },
@@ -415,7 +414,7 @@ class BackupRun {
     try {
       return signerOf(this.#setting.cluster);
     } catch (error) {
-      this.#warn('not-signed', `the backup has no signature: ${asError(error).message}`);
+      this.#warn('not-signed', `the backup is not signed: ${asError(error).message}`);
       return undefined;
     }
   }
@@ -450,7 +449,7 @@ class BackupRun {
       logger,
       signal,
       progress,
-      // After a crash in between, the acceptance of a lineage without backups means nothing.
+      // A crash before the manifest is written is harmless: the acceptance of a lineage without backups has no effect.
       before: async (store) => {
         await files?.storeOn(store);
         if (reason !== undefined)
@@ -461,7 +460,7 @@ class BackupRun {
             { tool: toolName, now: time, random: randomBytes, signal, signer },
           );
       },
-      // From now on only stores are busy, so other jobs may use the members.
+      // From here on only the stores are busy, so other jobs may use the members.
       first: async () => {
         over.abort();
         await this.#recordSlot(id);
@@ -471,13 +470,13 @@ class BackupRun {
       hurry,
       beganMs: this.#started,
     });
-    // The published copies stay, but the caller has stopped this run. After the deadline, the
-    // result says which stores have the backup.
+    // If the caller has aborted this run, throw, although the published copies stay. If the deadline has passed
+    // instead, the result reports which stores have the backup.
     caller.throwIfAborted();
     return { results: this.#destinations.results(published), acceptances };
   }
 
-  /** Reads the open spool. A host without a private key can never read the backup again. */
+  /** Reads the open spool, because a host without a private key cannot read the backup later. */
   async #index(manifest: Manifest, attempt: AttemptResult, results: readonly StoreResult[]): Promise<void> {
     const { request, cluster, stores, context } = this.#setting;
     const { encryption, index } = cluster;
@@ -485,18 +484,18 @@ class BackupRun {
     if (!index.enabled || 'failure' in attempt.examined || (request.index === 'later' && !isOnlyChance)) return;
     const { indexedApart, indexPublished } = await import('./key-index.ts');
     if (request.index === 'apart' && indexedApart({ plainBytes: manifest.plain.bytes, stores: results }, cluster, context.config)) return;
-    // The sort of the index needs this memory.
+    // Sorting the key index needs this memory.
     await attempt.forget();
     collectGarbage();
     const holding = stores.filter(({ name }) => results.some(({ store, outcome }) => store === name && outcome === 'stored'));
     const late = this.#leaveByMs === undefined ? [] : [AbortSignal.timeout(Math.max(0, this.#leaveByMs - Date.now()))];
     const indexing = { ...context, signal: AbortSignal.any([context.signal, ...late]) };
     for (const { store, error } of await indexPublished(manifest, attempt.file, holding, encryption.recipients, indexing)) {
-      if (error !== undefined) this.#warn('no-index', `${store} has no key index of this backup: ${error.message}`);
+      if (error !== undefined) this.#warn('no-index', `${store} has no key index for this backup: ${error.message}`);
     }
   }
 
-  /** A member that lags sends an old snapshot without an error. */
+  /** A lagging member sends an old snapshot without any error. */
   #checkRevision(
     { revision }: Head,
     { status }: Candidate,
@@ -507,17 +506,20 @@ class BackupRun {
     if (revision < status.revision) {
       throw new WardenError(
         'verification-failed',
-        `the snapshot of ${status.endpoint} has revision ${revision}, but the member was at ${status.revision} before`,
-        { hint: 'the member went back in time, or its database is damaged; back up another one with --member' },
+        `the snapshot of ${status.endpoint} has revision ${revision}, but the member was already at revision ${status.revision}`,
+        { hint: 'the member was rolled back, or its database is damaged; back up a different member with --member' },
       );
     }
     const highest = seenOf(view).revision;
     if (revision < highest)
-      this.#warn('lagging-member', `the snapshot has revision ${revision}, but another member was at ${highest} before`);
+      this.#warn('lagging-member', `the snapshot has revision ${revision}, but another member was already at revision ${highest}`);
     const behind = whyBehind({ revision, status, view, parent, recorded });
     if (behind !== undefined) this.#warn('lagging-member', behind);
     if (parent !== undefined && revision < BigInt(parent.manifest.revision))
-      this.#warn('older-than-last', `revision ${revision} is lower than ${parent.manifest.revision} of the last backup ${parent.id}`);
+      this.#warn(
+        'older-than-last',
+        `revision ${revision} is lower than revision ${parent.manifest.revision} of the last backup ${parent.id}`,
+      );
   }
 
   /** etcd may record a backup that the stores do not show yet. */
@@ -530,7 +532,7 @@ class BackupRun {
       state !== 'damaged' && timeMs >= slotMs && timeMs <= nowMs;
     const own = backups.filter((backup) => !isImported(backup));
     if (own.some(isForSlot)) return true;
-    // Without any backup the stores are new, and the record in etcd is about others.
+    // Stores without any backup are new, so the record in etcd refers to different stores.
     if (coordination === undefined || own.length === 0) return false;
     return coordination.slotServed(slot, context.signal).catch((error: unknown) => {
       this.#warn('slot-unknown', `another daemon may have taken this backup already: ${asError(error).message}`);

@@ -1,4 +1,4 @@
-/** Checks that a store holds what was uploaded. Without a checksum, it reads the object back. */
+/** Checks that a store holds what was uploaded. If the store has no checksum, the object is read back. */
 import { hashStored } from '../archive/decode.ts';
 import { WardenError } from '../errors.ts';
 import type { Manifest } from '../format/types.ts';
@@ -26,6 +26,6 @@ export async function confirmStored(
 
 function differs(key: string, found: string, written: string): WardenError {
   return new WardenError('verification-failed', `${key} has ${found}, but ${written} were written`, {
-    hint: 'the store changes objects; this one stays invisible, and a later run removes it',
+    hint: 'the store modifies objects; this object is not listed as a backup, and a later run removes it',
   });
 }

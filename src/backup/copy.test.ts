@@ -49,7 +49,7 @@ describe('completing a copy', () => {
     expect(missingOn(await readCatalog([a, b], 'prod', context()), 'b')).toEqual([]);
   });
 
-  test('copies a later signature, so that the copy counts alone', async () => {
+  test('copies a signature that was added later, so that the copy is trusted on its own', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     const { id } = seedBackup([a], { stores: ['a', 'b'], stored });
     const { signal, now } = context();
@@ -61,7 +61,7 @@ describe('completing a copy', () => {
     expect((await readCatalog([b], 'prod', { signal, trust })).backups).toMatchObject([{ id }]);
   });
 
-  describe('of a backup whose bytes on this store are damaged', () => {
+  describe('when the data on the target store is damaged', () => {
     const damaged = Buffer.from([1, 1, 0, 1, 1]);
     async function copied(
       level: 'content' | 'proved',
@@ -85,7 +85,7 @@ describe('completing a copy', () => {
       return { line, after, missing: missingOn(await readCatalog([a, b], 'prod', context()), 'b'), left: b.objects.get(key)!.body };
     }
 
-    test('replaces them, and forgets the failed check but not the hold', async () => {
+    test('replaces the data, and removes the failed check but not the hold', async () => {
       const { line, after, missing, left } = await copied('content');
       expect(line).toMatchObject({ from: 'a', to: 'b', outcome: 'copied' });
       expect(left).toEqual(data);
@@ -100,7 +100,7 @@ describe('completing a copy', () => {
       expect(left).toEqual(damaged);
     });
 
-    test('changes nothing if the store has locked them', async () => {
+    test('changes nothing if an object lock protects the data', async () => {
       const { line, missing, left } = await copied('content', { isLocked: true });
       expect(line).toMatchObject({ code: 'object-exists', message: expect.stringContaining('a lock of prod/checks/') });
       expect(missing).toHaveLength(1);
@@ -108,21 +108,21 @@ describe('completing a copy', () => {
     });
 
     test.each<[string, (store: MemoryStore, key: string) => void]>([
-      ['a person has locked', (store, key) => store.lock(key)],
+      ['an operator has locked', (store, key) => store.lock(key)],
       ['the store fails to delete', (store, key) => store.fail('delete', new Error('503'), key)],
-    ])('still counts them as damaged if only the data stays, because %s it', async (_why, change) => {
+    ])('still counts the copy as damaged if only the data remains, because %s it', async (_why, change) => {
       const { after, missing, left } = await copied('content', {}, change);
       expect(left).toEqual(damaged);
       expect(after.copies).toMatchObject([{ verified: true }, { verified: false, check: { outcome: 'failed' } }]);
       expect(missing).toHaveLength(1);
     });
 
-    test('copies nothing for a fault inside of the snapshot, which every copy has', async () => {
+    test('copies nothing if the damage is inside the snapshot, and so in every copy', async () => {
       expect(await copied('proved')).toMatchObject({ line: undefined, left: damaged });
     });
   });
 
-  test('keeps a damaged copy if the sound one is removed while it is read', async () => {
+  test('keeps a damaged copy if the intact copy is removed while it is read', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     const manifest = seedBackup([a, b], { stores: ['a', 'b'], stored });
     b.objects.set(keyOfData(manifest), { body: Buffer.from([1, 1, 0, 1, 1]), modified: b.now });
@@ -130,21 +130,21 @@ describe('completing a copy', () => {
     const { backups } = await readCatalog([a, b], 'prod', context());
     const { stream } = a;
     a.stream = (...given) => (a.objects.delete(keyOfManifest(manifest)), stream(...given));
-    await expect(copyBackup(backups[0]!, [a, b], b, context())).rejects.toThrow(`${manifest.id} was removed from a meanwhile`);
+    await expect(copyBackup(backups[0]!, [a, b], b, context())).rejects.toThrow(`${manifest.id} was removed from a`);
     expect(b.objects.has(keyOfData(manifest))).toBe(true);
   });
 
-  test('does not bring back a backup that is deleted meanwhile', async () => {
+  test('does not bring back a backup that is deleted during the copy', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     const manifest = seedBackup([a], { stores: ['a', 'b'], stored });
     const { backups } = await readCatalog([a, b], 'prod', context());
     const { upload } = b;
     b.upload = (...given) => (a.objects.delete(keyOfManifest(manifest)), upload(...given));
-    await expect(copyBackup(backups[0]!, [a, b], b, context())).rejects.toThrow('was removed from a while it was copied');
+    await expect(copyBackup(backups[0]!, [a, b], b, context())).rejects.toThrow('was removed from a during the copy');
     expect((await readCatalog([a, b], 'prod', context())).backups).toEqual([]);
   });
 
-  test('refuses to replace another manifest under the same key', async () => {
+  test('refuses to replace a different manifest under the same key', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     const manifest = seedBackup([a], { stores: ['a', 'b'], stored });
     b.objects.set(keyOfManifest(manifest), { body: Buffer.from('{'), modified: b.now });
@@ -153,7 +153,7 @@ describe('completing a copy', () => {
       code: 'verification-failed',
       message: expect.stringContaining(keyOfManifest(manifest)),
     });
-    expect((await tryCopy(backups[0]!, [a, b], b, context())).error?.hint).toContain('remove it by hand');
+    expect((await tryCopy(backups[0]!, [a, b], b, context())).error?.hint).toContain('remove it manually');
     expect(b.objects.get(keyOfManifest(manifest))!.body.toString()).toBe('{');
   });
 });
@@ -175,19 +175,19 @@ describe('copying missing backups', () => {
     return { cluster, context: { ...context(), config } };
   };
 
-  test('begins with the newest backup', async () => {
+  test('starts with the newest backup', async () => {
     const ids = seed(join(folder, 'disk'), ['20', '21', '22']);
     const { cluster, context: of } = configured();
     const lines = await copyMissing(cluster, of);
     expect(lines.map(({ id, to, outcome }) => [id, to, outcome])).toEqual(ids.toReversed().map((id) => [id, 'other', 'copied']));
   });
 
-  test('gives up a store that takes no data', async () => {
+  test('gives up on a store that rejects uploads', async () => {
     seed(join(folder, 'disk'), ['20', '21', '22']);
     const { cluster, context: of } = configured();
     // The store can be listed, but not written to.
     mkdirSync(join(folder, 'other'));
-    writeFileSync(join(folder, 'other', '.tmp'), 'a file where a folder is needed');
+    writeFileSync(join(folder, 'other', '.tmp'), 'a file where a directory is needed');
     const lines = await copyMissing(cluster, of);
     expect(lines).toMatchObject([{ to: 'other', outcome: 'failed' }]);
   });

@@ -1,6 +1,6 @@
 /**
- * Copies backups from a store that has them to one that lacks them. The SHA-256 is checked on the
- * way, and the manifest comes last.
+ * Copies backups from a store that has them to a store that lacks them. The SHA-256 is checked during the copy, and the
+ * manifest is written last.
  */
 import { join } from 'node:path';
 import { hashStored } from '../archive/decode.ts';
@@ -41,21 +41,20 @@ export function missingOn(catalog: Catalog, store: string): Backup[] {
   return catalog.backups.filter((backup) => !isPresent(backup, store) && sourcesOf(backup).length > 0);
 }
 
-/** Whether the store has all of the backup undamaged, with the files that it should have. */
+/** Whether the store has a complete, undamaged copy of the backup, including its extra files. */
 export function isPresent(backup: Backup, store: string): boolean {
   return isWhole(backup, store) && !hasDamagedBytes(backup, store) && !lacksFiles(backup, store);
 }
 
-/** A fault that only `proved` finds is inside of the snapshot, so every copy has it. */
+/** Damage that only the `proved` level detects is inside the snapshot, so every copy has it. */
 function hasDamagedBytes({ copies }: Backup, store: string): boolean {
   const check = copies.find((copy) => copy.store === store)?.check;
   return check?.outcome === 'failed' && check.level !== 'proved';
 }
 
 /**
- * Those that are meant for this store, and that retention would keep there. Otherwise prune and
- * copy would undo each other's work forever, if another store keeps a backup longer because of an
- * object lock.
+ * Returns the missing backups that are meant for this store and that retention would keep there. Otherwise prune and
+ * copy would undo each other's work forever if an object lock keeps a backup longer on another store.
  */
 export function owedTo(catalog: Catalog, store: string, policy: RetentionConfig, now: Date): Backup[] {
   const input = { ...retentionView(catalog, store), policy, nowMs: now.getTime() };
@@ -64,12 +63,12 @@ export function owedTo(catalog: Catalog, store: string, policy: RetentionConfig,
   );
 }
 
-/** After this time the job ends, and the next one begins with the newest backup again. */
+/** The job stops after this time, and the next job starts again with the newest backup. */
 const ROUND_MS = 15 * 60_000;
-/** After any other failure, the store would not take the next backup either. */
+/** Errors that affect only one backup. After any other error, the store would reject the next backup too. */
 const OF_THE_BACKUP: ReadonlySet<string> = new Set(['verification-failed', 'object-missing', 'object-exists', 'nothing-found']);
 
-/** Copies what each store lacks, newest first, to all stores at the same time. */
+/** Copies the backups that each store lacks, newest first, to all stores concurrently. */
 export async function copyMissing({ name, backup: { stores: names }, retention }: ClusterConfig, context: JobContext): Promise<CopyLine[]> {
   return withStores(context.config, names, context.logger, async (stores) => {
     const catalog = await loadCatalog(stores, name, context);
@@ -88,7 +87,7 @@ export async function copyMissing({ name, backup: { stores: names }, retention }
   });
 }
 
-/** @throws WardenError when no store could deliver the backup whole, or `to` did not take it */
+/** @throws WardenError when no store could deliver an intact copy, or the upload to `to` failed */
 export async function copyBackup(backup: Backup, stores: readonly Store[], to: Store, context: JobContext): Promise<CopyLine> {
   const { id, manifest } = backup;
   await to.requireSettled?.();
@@ -107,17 +106,17 @@ export async function copyBackup(backup: Backup, stores: readonly Store[], to: S
       await copyData(manifest, from, to, context);
       await copyFiles(backup, stores, to, context).catch((error: unknown) => {
         context.signal.throwIfAborted();
-        context.logger.warn({ ...fields, err: asError(error) }, 'the files of the backup were not copied');
+        context.logger.warn({ ...fields, err: asError(error) }, 'failed to copy the files of the backup');
       });
       if (!(await isPublished(from, manifest.cluster, id, context.signal)))
-        throw new WardenError('nothing-found', `${id} was removed from ${from.name} while it was copied, so ${to.name} does not get it`);
+        throw new WardenError('nothing-found', `${id} was removed from ${from.name} during the copy, so it is not published on ${to.name}`);
       await copySignatures(from, to, manifest, context.signal);
       await putManifest(manifest, await storedManifest(manifest, from, context.signal), to, context.signal);
       // The copy is valid without its key index, which the daemon builds later.
       const { copyIndex } = await import('./key-index.ts');
       await copyIndex(manifest, from, to, context).catch((error: unknown) => {
         context.signal.throwIfAborted();
-        context.logger.warn({ ...fields, err: asError(error) }, 'the key index was not copied');
+        context.logger.warn({ ...fields, err: asError(error) }, 'failed to copy the key index');
       });
       context.logger.info(fields, 'copy completed');
       return { ...fields, outcome: 'copied', bytes: manifest.stored.bytes };
@@ -129,12 +128,15 @@ export async function copyBackup(backup: Backup, stores: readonly Store[], to: S
   }
   if (last instanceof WardenError) throw last;
   if (last !== undefined) throw new WardenError('failed', last.message, { cause: last });
-  throw new WardenError('nothing-found', `no other store has all of ${id}`, {
+  throw new WardenError('nothing-found', `no other store has a complete copy of ${id}`, {
     hint: `\`${command('etcd-warden', 'show', id)}\` lists its copies`,
   });
 }
 
-/** As {@link copyBackup}, with failures in the result. @throws only when the signal aborts */
+/**
+ * Like {@link copyBackup}, but returns failures in the result.
+ * @throws only when the signal aborts
+ */
 export async function tryCopy(backup: Backup, stores: readonly Store[], to: Store, context: JobContext): Promise<CopyLine> {
   try {
     return await copyBackup(backup, stores, to, context);
@@ -144,7 +146,7 @@ export async function tryCopy(backup: Backup, stores: readonly Store[], to: Stor
   }
 }
 
-/** Makes room for a sound copy, after the other one was read: two damaged copies are better than one. */
+/** Removes a damaged copy so that it can be replaced. Checks the source first, because two damaged copies are better than one. */
 async function discardDamaged(manifest: Manifest, from: Store, to: Store, { signal, progress }: JobContext): Promise<void> {
   const { id, cluster, stored } = manifest;
   const key = dataKey(cluster, id, stored.encryption);
@@ -158,7 +160,7 @@ async function discardDamaged(manifest: Manifest, from: Store, to: Store, { sign
   const [kept] = await removeDamaged(to, key, { cluster, id, signal, sound: from });
   if (kept !== undefined)
     throw new WardenError('object-exists', `the damaged ${key} on ${to.name} cannot be replaced: ${kept.reason}`, {
-      hint: 'the backup is sound on another store. If a lock keeps the damaged copy, copy again when it ends',
+      hint: 'another store has an intact copy. If an object lock protects the damaged copy, rerun the copy after the lock expires',
     });
 }
 
@@ -181,12 +183,12 @@ async function copyData(manifest: Manifest, from: Store, to: Store, context: Job
   accepted.promise.catch(() => {}); // the upload may fail before it waits for this
   let bytes = 0;
   let sentBefore = 0;
-  // First the incoming bytes are the progress, then the rest of the upload: the daemon takes a
-  // silent job for a stalled one.
+  // Progress counts the incoming bytes first and then the rest of the upload, because the daemon treats a job without
+  // progress as stalled.
   const onProgress = (sent: number): void => {
     if (bytes < stored.bytes) sentBefore = sent;
     else {
-      const message = `sending the rest of ${id} to ${to.name}`;
+      const message = `uploading the rest of ${id} to ${to.name}`;
       progress({ step: 'copy', message, bytes: sent - sentBefore, totalBytes: stored.bytes - sentBefore });
     }
   };
@@ -204,7 +206,7 @@ async function copyData(manifest: Manifest, from: Store, to: Store, context: Job
     if (length !== stored.bytes || sha256 !== stored.sha256) {
       throw new WardenError(
         'verification-failed',
-        `${from.name} delivered ${length} bytes of ${key} with SHA-256 ${sha256}, but the manifest says ${stored.bytes} and ${stored.sha256}`,
+        `${from.name} delivered ${length} bytes of ${key} with SHA-256 ${sha256}, but the manifest records ${stored.bytes} bytes and ${stored.sha256}`,
         { hint: `verify the copies: ${command('etcd-warden', 'verify', id)}` },
       );
     }
@@ -240,12 +242,12 @@ async function isSame(
   return (await hashStored(to, key, { signal, onProgress })).storedSha256 === stored.sha256;
 }
 
-/** The bytes as they were signed. A newer release may have written fields that this one does not know. */
+/** Returns the manifest bytes as they were signed. A newer release may have written fields that this release does not know. */
 export async function storedManifest(manifest: Manifest, from: Store, signal: AbortSignal): Promise<Buffer> {
   const key = manifestKey(manifest.cluster, manifest.id, manifest.revision);
   const body = await from.get(key, { signal, maxLength: MANIFEST_READ_BYTES });
   const decoded = decodeManifest(body, key);
-  // The catalog may know more: an earlier release leaves new fields out when it copies a backup.
+  // The catalog may have more fields, because older releases drop unknown fields when they copy a backup.
   const isWhole = decoded.kind === 'manifest' && countLater(decoded.manifest) >= countLater(manifest);
   return isWhole ? body : encodeManifest(manifest);
 }
@@ -258,8 +260,8 @@ async function putManifest(manifest: Manifest, body: Buffer, to: Store, signal: 
     if (!(error instanceof WardenError && error.code === 'object-exists')) throw error;
     const present = await to.get(key, { signal, maxLength: MANIFEST_READ_BYTES });
     if (present.equals(body)) return;
-    throw new WardenError('verification-failed', `${to.name} has another manifest under ${key}`, {
-      hint: 'etcd-warden overwrites nothing: look at that object, remove it by hand, and copy again',
+    throw new WardenError('verification-failed', `${to.name} has a different manifest under ${key}`, {
+      hint: 'etcd-warden never overwrites objects: inspect that object, remove it manually, and rerun the copy',
       cause: error,
     });
   }

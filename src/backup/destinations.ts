@@ -1,4 +1,4 @@
-/** The intended stores of a backup, and what became of each. If one fails, the others go on. */
+/** Tracks the target stores of a backup and the outcome for each. If one store fails, the others continue. */
 import type { Catalog } from '../catalog/types.ts';
 import { asError, errorDetails, WardenError } from '../errors.ts';
 import { StoreFull } from '../store/full.ts';
@@ -7,18 +7,18 @@ import type { Store } from '../store/types.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { StoreResult } from './attempt.ts';
 
-/** For the other stores, after one has answered. A working store needs a tenth of it. */
+/** How long to wait for the other stores once one has responded. A healthy store needs a tenth of this time. */
 export const ANSWER_MS = 3_000;
 
 export interface Absent {
   readonly store: Store;
-  /** Why it could not take the backup. */
+  /** Why the store could not accept the backup. */
   readonly error: Error;
 }
 
 export class Destinations {
   readonly #failures = new Map<string, Error>();
-  /** Stores that were too slow to answer. They may still take the backup. */
+  /** Stores that responded too slowly. They may still accept the backup. */
   readonly #late = new Map<string, Error>();
   readonly #all: readonly Store[];
   readonly #logger: Logger;
@@ -30,20 +30,20 @@ export class Destinations {
     this.#logger = logger;
   }
 
-  /** Stores without a failure, in the order of the configuration. */
+  /** The stores that have not failed, in configuration order. */
   get ready(): readonly Store[] {
     return this.#ready;
   }
 
-  /** Those that answer fast, or all if none does. The spool must not be on a slow one. */
+  /** The stores that respond quickly, or all stores if none does. The spool must not be on a slow store. */
   get quick(): readonly Store[] {
     const quick = this.#ready.filter(({ name }) => !this.#late.has(name));
     return quick.length === 0 ? this.#ready : quick;
   }
 
   /**
-   * Drops stores that could not be listed, but not the slow ones.
-   * @throws WardenError when none is left
+   * Drops stores that could not be listed, except those that are only slow.
+   * @throws WardenError when no store is left
    */
   dropUnreachable(catalog: Catalog): void {
     for (const { store, error } of catalog.unreachable) {
@@ -54,9 +54,9 @@ export class Destinations {
   }
 
   /**
-   * Drops stores without enough room. Does not wait for slow ones.
-   * @param makeRoom for a full store; throws if that is not possible
-   * @throws WardenError when none is left
+   * Drops stores without enough free space. Does not wait for slow stores.
+   * @param makeRoom frees up space on a full store, or throws if that is not possible
+   * @throws WardenError when no store is left
    */
   async check(neededBytes: number, signal: AbortSignal, makeRoom?: (store: Store, full: StoreFull) => Promise<void>): Promise<void> {
     const full = new Map<Store, StoreFull>();
@@ -87,18 +87,18 @@ export class Destinations {
         this.#drop(store.name, asError(thrown));
       }
     }
-    for (const { name } of waiting) this.#late.set(name, tooSlow(name, 'did not answer within seconds, but another store did'));
+    for (const { name } of waiting) this.#late.set(name, tooSlow(name, 'did not respond within a few seconds, but another store did'));
     this.#requireOne();
   }
 
-  /** Drops slow stores, unless there are no others. A later copy completes them. */
+  /** Drops slow stores, unless there are no others. The backup is copied to them later. */
   leaveSlow(): void {
     const quick = this.quick;
     for (const { name } of this.#ready) if (!quick.some((store) => store.name === name)) this.#failures.set(name, this.#late.get(name)!);
     this.#ready = quick;
   }
 
-  /** Those that could not take the backup, or were left because they are slow. */
+  /** The stores that could not accept the backup, or were skipped because they are slow. */
   get absent(): readonly Absent[] {
     return this.#all.flatMap((store) => {
       const error = this.#failures.get(store.name);
@@ -110,7 +110,10 @@ export class Destinations {
     return [...this.#failures].map(([store, error]) => ({ store, outcome: 'failed', error: errorDetails(error) }));
   }
 
-  /** Adds the stores that were too slow. @throws WardenError when no store has the backup */
+  /**
+   * Adds results for the stores that were too slow.
+   * @throws WardenError when no store has the backup
+   */
   results(results: readonly StoreResult[]): StoreResult[] {
     const slow = this.#ready.filter(({ name }) => !results.some(({ store }) => store === name));
     const left = slow.map(({ name }): StoreResult => ({ store: name, outcome: 'failed', error: errorDetails(tooSlow(name, UNFINISHED)) }));
@@ -124,7 +127,7 @@ export class Destinations {
   #drop(name: string, error: Error): void {
     this.#failures.set(name, error);
     this.#ready = this.#ready.filter((store) => store.name !== name);
-    this.#logger.error({ store: name, err: error }, 'the store cannot take a backup');
+    this.#logger.error({ store: name, err: error }, 'the store cannot accept a backup');
   }
 
   #requireOne(): void {
@@ -132,22 +135,22 @@ export class Destinations {
   }
 }
 
-const UNFINISHED = 'did not take the backup in time, but another store did';
+const UNFINISHED = 'did not finish the upload in time, but another store did';
 
 function tooSlow(name: string, how: string): WardenError {
   return new WardenError('store-slow', `${name} ${how}`, {
-    hint: 'the daemon copies the backup to it later; without a daemon: `etcd-warden copy --missing`',
+    hint: 'the daemon copies the backup to this store later; without a daemon, run `etcd-warden copy --missing`',
   });
 }
 
 function noStoreHasIt(results: readonly StoreResult[]): WardenError {
   if (results.length === 0)
-    return new WardenError('failed', 'no store took the backup, because none is configured', {
-      hint: 'add a store to the configuration, or start the command with --to and a path such as /var/backups/etcd, s3://bucket/prefix or azure://container/prefix',
+    return new WardenError('failed', 'no store accepted the backup, because none is configured', {
+      hint: 'add a store to the configuration, or run the command with --to and a path such as /var/backups/etcd, s3://bucket/prefix or azure://container/prefix',
     });
   const first = results.find((result) => result.error !== undefined)?.error;
   const sentence = results.map((result) => `${result.store}: ${result.error?.message ?? 'failed'}`).join('; ');
-  return new WardenError(first?.code ?? 'failed', `no store took the backup: ${sentence}`, {
-    hint: first?.hint ?? 'this run has stored nothing; the next run tries again',
+  return new WardenError(first?.code ?? 'failed', `no store accepted the backup: ${sentence}`, {
+    hint: first?.hint ?? 'this run stored nothing; the next run will retry',
   });
 }

@@ -1,6 +1,6 @@
 /**
- * The file of an export. It is `<path>.part` with mode 0600, as in etcdctl, until all bytes are on
- * the disk and checked. If the export ends before that, `<path>` is unchanged.
+ * The output file of an export. As in etcdctl, it is named `<path>.part`, with mode 0600, until all bytes are on disk
+ * and checked. If the export stops before that, `<path>` is unchanged.
  */
 import { constants } from 'node:fs';
 import { link, lstat, open, rename, unlink, type FileHandle } from 'node:fs/promises';
@@ -14,7 +14,7 @@ import type { ExportSink } from './export.ts';
 export interface ExportFile extends ExportSink {
   /**
    * Gives the file its final name.
-   * @throws WardenError `refused` when another file has that name by now
+   * @throws WardenError `refused` when another file has taken that name in the meantime
    */
   commit(): Promise<void>;
   close(): Promise<void>;
@@ -23,7 +23,7 @@ export interface ExportFile extends ExportSink {
 const NO_LINKS: ReadonlySet<string> = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK']);
 
 /**
- * @throws WardenError `refused` when the file exists and `force` is false, `usage` for a folder,
+ * @throws WardenError `refused` when the file exists and `force` is false, `usage` for a directory,
  *   `disk-full`, `disk-failed`
  */
 export async function createExportFile(
@@ -32,7 +32,7 @@ export async function createExportFile(
 ): Promise<ExportFile> {
   const present = await lstat(path).catch(() => undefined);
   if (present?.isDirectory() === true)
-    throw new WardenError('usage', `${path} is a folder`, { hint: `name a file, such as ${path}/snapshot.db` });
+    throw new WardenError('usage', `${path} is a directory`, { hint: `specify a file, such as ${path}/snapshot.db` });
   if (present !== undefined && !force) throw exists(path);
   await checkRoom(dirname(path), expectedBytes);
   const part = `${path}.part`;
@@ -77,7 +77,7 @@ export async function createExportFile(
   };
 }
 
-/** Replaces the file of a killed export. Does not follow a link with this name. */
+/** Replaces the file that a killed export left behind. Does not follow a symlink with this name. */
 async function create(part: string): Promise<FileHandle> {
   try {
     await unlink(part).catch((error: NodeJS.ErrnoException) => {
@@ -95,11 +95,11 @@ async function checkRoom(folder: string, expectedBytes: number): Promise<void> {
   });
   if (free === undefined || free >= expectedBytes) return;
   throw new WardenError('disk-full', `${folder} has ${free} bytes free, but the export needs ${expectedBytes}`, {
-    hint: 'free some space, or name a file on a larger disk',
+    hint: 'free up space, or specify a file on a larger disk',
   });
 }
 
-/** A hard link fails if another file has the name by now. A rename would replace that file. */
+/** A hard link fails if another file has taken the name in the meantime. A rename would replace that file. */
 async function publish(part: string, path: string, force: boolean): Promise<void> {
   try {
     if (force) return await rename(part, path);
@@ -115,5 +115,5 @@ async function publish(part: string, path: string, force: boolean): Promise<void
 }
 
 function exists(path: string): WardenError {
-  return new WardenError('refused', `${path} exists`, { hint: 'name another file, or replace it with --force' });
+  return new WardenError('refused', `${path} exists`, { hint: 'specify a different file, or overwrite it with --force' });
 }

@@ -1,4 +1,4 @@
-/** Exports the data of a moment between two backups as a plain snapshot. */
+/** Exports the data at a point in time between two backups as a plain snapshot. */
 import { createHash } from 'node:crypto';
 import type { JobContext } from '../context.ts';
 import type { MomentInputs } from '../restore/changes/database.ts';
@@ -7,13 +7,13 @@ import { sourceOfMoment } from '../restore/changes/source.ts';
 import type { RestoreSource } from '../restore/types.ts';
 import type { Exported, ExportSink } from './export.ts';
 
-/** @throws WardenError as `buildMoment`, and the errors of the sink */
+/** @throws WardenError the errors of {@link buildMoment} and of the sink */
 export async function exportMoment(moment: Moment, inputs: MomentInputs, sink: ExportSink, context: JobContext): Promise<Exported> {
   const name = `${moment.backup.id} at revision ${moment.revision}`;
   return exportSource(sourceOfMoment(moment, inputs, context, undefined), name, sink, context.signal);
 }
 
-/** Saves what a restore would read. Closes the source. */
+/** Exports the data that a restore would read. Closes the source. */
 export async function exportSource(source: RestoreSource, name: string, sink: ExportSink, signal: AbortSignal): Promise<Exported> {
   try {
     const sha256 = createHash('sha256');
@@ -23,7 +23,7 @@ export async function exportSource(source: RestoreSource, name: string, sink: Ex
     };
     const restart = (): Promise<void> => Promise.resolve();
     const { databaseBytes, databaseSha256, store } = await source.readInto({ write: take, restart }, signal);
-    // As in a snapshot of etcd, the SHA-256 of the database follows it.
+    // As in an etcd snapshot, the database is followed by its SHA-256.
     const trailer = Buffer.from(databaseSha256, 'hex');
     await take(trailer);
     return { source: name, store, bytes: databaseBytes + trailer.length, sha256: sha256.digest('hex') };

@@ -13,10 +13,10 @@ import type { Store } from '../store/types.ts';
 import { readSnapshot } from '../verify/read-snapshot.ts';
 import { compareContent } from '../verify/reread.ts';
 
-/** Where the plain bytes go. They are valid only when the export has resolved. */
+/** Receives the plain bytes. They are valid only once the export has resolved. */
 export interface ExportSink {
   write(block: Buffer): Promise<void>;
-  /** Removes what was written, for another copy. Returns false if that is impossible. */
+  /** Discards what was written, so that another copy can be tried. Returns false if that is impossible. */
   restart(): Promise<boolean>;
 }
 
@@ -29,7 +29,7 @@ export interface Exported {
 
 const OF_ALL_COPIES: ReadonlySet<string> = new Set(['disk-full', 'disk-failed', 'key-missing']);
 
-/** @throws WardenError `nothing-found` when no store has the whole backup, or the last error */
+/** @throws WardenError `nothing-found` when no store has a complete copy, or the last error */
 export async function exportBackup(
   backup: Backup,
   stores: readonly Store[],
@@ -55,11 +55,11 @@ export async function exportBackup(
       signal.throwIfAborted();
       failure = asError(thrown);
       if (!(failure instanceof WardenError) || OF_ALL_COPIES.has(failure.code)) throw failure;
-      logger.warn({ id, store: name, err: failure }, 'this copy could not be exported');
+      logger.warn({ id, store: name, err: failure }, 'failed to export this copy');
     }
   }
   if (failure !== undefined) throw failure;
-  throw new WardenError('nothing-found', `no store that answers has all of ${id}`, {
+  throw new WardenError('nothing-found', `no reachable store has a complete copy of ${id}`, {
     hint: `\`${command('etcd-warden', 'show', id)}\` lists its copies`,
   });
 }

@@ -49,14 +49,14 @@ const ask = { cluster: 'prod', onNewGeneration: 'refuse', acceptCluster: false }
 describe('stored backups', () => {
   const later = Date.parse('2100-01-01');
 
-  test('of another cluster, or of a later history, do not protect this one', async () => {
+  test('of a different cluster, or of a later history, do not protect this cluster', async () => {
     const catalog = await catalogOfOne();
     expect(foreignHistory(catalog, view([status({})]), later)).toBeUndefined();
-    expect(foreignHistory(catalog, view([status({ clusterId: 5n })]), later)).toMatch(/^the cluster id is 5/);
+    expect(foreignHistory(catalog, view([status({ clusterId: 5n })]), later)).toMatch(/^the cluster ID is 5/i);
     expect(foreignHistory(catalog, view([status({ revision: 30n })]), later)).toMatch(/^history moved back/);
   });
 
-  test('are not doubted because members lag without a quorum, or because a backup ended meanwhile', async () => {
+  test('are not reported as foreign because members lag without quorum, or because a backup finished after the probe', async () => {
     const catalog = await catalogOfOne();
     expect(foreignHistory(catalog, view([status({ revision: 30n })], false), later)).toBeUndefined();
     const [{ timeMs, manifest }] = catalog.backups as [(typeof catalog.backups)[number]];
@@ -66,8 +66,8 @@ describe('stored backups', () => {
   });
 });
 
-describe('the history that a backup belongs to', () => {
-  test('begins with the first backup, without a question', () => {
+describe('the lineage of a backup', () => {
+  test('starts with the first backup, without confirmation', () => {
     const empty: Catalog = {
       cluster: 'prod',
       backups: [],
@@ -97,7 +97,7 @@ describe('the history that a backup belongs to', () => {
     });
   });
 
-  test('fault 12: a single command refuses another cluster id, with a hint', async () => {
+  test('a CLI backup refuses a different cluster ID, with a hint', async () => {
     const catalog = await catalogOfOne();
     expect(() => belongsTo(catalog, view([status({ clusterId: 5n })]), ask, random)).toThrow(
       expect.objectContaining({ code: 'refused', hint: expect.stringMatching(/--accept-cluster.*a name of its own/) }),
@@ -107,13 +107,13 @@ describe('the history that a backup belongs to', () => {
   test.each([
     ['--accept-cluster', { ...ask, acceptCluster: true }],
     ['the daemon', { ...ask, onNewGeneration: 'open' as const }],
-  ])('fault 12: %s opens a new generation', async (_who, request) => {
+  ])('%s opens a new generation for a different cluster ID', async (_who, request) => {
     const belonging = belongsTo(await catalogOfOne(), view([status({ clusterId: 5n })]), request, random);
     expect(belonging.lineage).not.toBe(LINEAGE_ONE);
-    expect(belonging).toMatchObject({ parent: undefined, opens: expect.stringContaining('the cluster id is 5') });
+    expect(belonging).toMatchObject({ parent: undefined, opens: expect.stringMatching(/the cluster ID is 5/i) });
   });
 
-  test('a single command accepts a cluster that a restore announced, but not one of another attempt', async () => {
+  test('a CLI backup accepts a cluster that a restore announced, but not the cluster of a different attempt', async () => {
     const store = memoryStore('local');
     const { id } = seedBackup([store]);
     const restore = sampleRestore({ clusterId: '5', source: { ...sampleRestore().source, backup: id } });
@@ -124,10 +124,10 @@ describe('the history that a backup belongs to', () => {
     expect(belonging).toMatchObject({ parent: undefined, announced: true, accepts: undefined });
     expect(belonging.opens).toContain(`it was restored on 2026-11-22T11:00:00.000Z from ${id}`);
     expect(belonging.lineage).not.toBe(LINEAGE_ONE);
-    expect(() => belongsTo(catalog, view([status({ clusterId: 6n })]), ask, random)).toThrow(/cluster id is 6/);
+    expect(() => belongsTo(catalog, view([status({ clusterId: 6n })]), ask, random)).toThrow(/cluster ID is 6/i);
   });
 
-  test('a cluster that a person has accepted before its first backup is not called restored', async () => {
+  test('a cluster that an operator accepted before its first backup is not reported as restored', async () => {
     const catalog = await catalogOfOne();
     const time = '2026-11-22T11:00:00.000Z';
     const fact = {
@@ -143,19 +143,19 @@ describe('the history that a backup belongs to', () => {
     expect(belonging.opens).toContain(`it was accepted on ${time}`);
   });
 
-  test('a single command refuses a history that moved back, if the cluster has a quorum', async () => {
+  test('a CLI backup refuses a history that moved back, if the cluster has quorum', async () => {
     const catalog = await catalogOfOne();
     expect(() => belongsTo(catalog, view([status({ revision: 3n })]), ask, random)).toThrow(/moved back/);
   });
 
-  test('without a quorum, a lower revision only raises a doubt, because the member may lag', async () => {
+  test('without quorum, a lower revision only makes the history uncertain, because the member may lag', async () => {
     const belonging = belongsTo(await catalogOfOne(), view([status({ revision: 3n })], false), ask, random);
     expect(belonging).toMatchObject({ lineage: LINEAGE_ONE, opens: undefined, doubt: expect.stringContaining('without a quorum') });
   });
 
-  test('without a quorum, another cluster id still means another cluster', async () => {
+  test('without quorum, a different cluster ID still means a different cluster', async () => {
     const catalog = await catalogOfOne();
-    expect(() => belongsTo(catalog, view([status({ clusterId: 5n })], false), ask, random)).toThrow(/cluster id is 5/);
+    expect(() => belongsTo(catalog, view([status({ clusterId: 5n })], false), ask, random)).toThrow(/cluster ID is 5/i);
   });
 });
 
@@ -171,7 +171,7 @@ describe('the records of the snapshot', () => {
     expect(await judged('same')).toMatchObject({ lineage: LINEAGE_ONE, relation: 'same', doubt: undefined, opens: undefined });
   });
 
-  test('begin another history if they differ: a single command refuses it, the daemon opens a generation', async () => {
+  test('start a new history if they differ: a CLI backup refuses it, and the daemon opens a generation', async () => {
     await expect(judged('other')).rejects.toMatchObject({ code: 'refused', message: expect.stringContaining('revision 7') });
     const opened = await judged('other', { ...ask, onNewGeneration: 'open' });
     expect(opened).toMatchObject({
@@ -183,11 +183,11 @@ describe('the records of the snapshot', () => {
     expect(opened.lineage).not.toBe(LINEAGE_ONE);
   });
 
-  test('raise a doubt that the caller can accept, if no old record is left', async () => {
+  test('make the history uncertain if no old record is left, which the caller can accept', async () => {
     expect(await judged('unknown')).toMatchObject({
       lineage: LINEAGE_ONE,
       relation: 'unknown',
-      doubt: expect.stringContaining('may be another etcd'),
+      doubt: expect.stringContaining('may be a different etcd'),
     });
     expect(await judged('unknown', { ...ask, acceptCluster: true })).toMatchObject({ accepts: expect.stringContaining('no record') });
   });

@@ -1,7 +1,7 @@
 /**
- * Decides to which history a backup belongs. Before the stream, only the ids, revisions and raft
- * figures of members are known (`belongsTo`). They are not enough, because every etcd with default
- * settings has the same ids. So `afterComparison` later uses the records of the snapshot.
+ * Assigns a backup to a lineage. Before the stream, only the IDs, revisions, raft terms and raft indexes of the members
+ * are known ({@link belongsTo}). That is not enough, because every etcd with default settings has the same IDs. So
+ * {@link afterComparison} later refines the assignment with the records of the snapshot.
  */
 import type { Comparison } from '../catalog/fingerprints.ts';
 import { announcedRestore, currentGeneration, detectGeneration, type SeenCluster } from '../catalog/generations.ts';
@@ -19,7 +19,7 @@ export interface Belonging {
   readonly relation: HistoryRelation;
   /** Why this backup opens a generation, if it does. */
   readonly opens: string | undefined;
-  /** A restore announced this generation, so no person needs to accept it. */
+  /** A restore announced this generation, so no operator needs to accept it. */
   readonly announced: boolean;
   /** The reason to record, if the caller accepts this generation or an earlier one. */
   readonly accepts: string | undefined;
@@ -29,9 +29,9 @@ export interface Belonging {
 
 export interface HistoryRequest {
   readonly cluster: string;
-  /** Accept another cluster, or a history that moved back, as a new generation. */
+  /** Accept a different cluster, or a history that moved back, as a new generation. */
   readonly acceptCluster: boolean;
-  /** `open`: the daemon starts a new generation and raises an alarm. `refuse`: a person decides. */
+  /** `open`: the daemon starts a new generation and raises an alert. `refuse`: an operator decides. */
   readonly onNewGeneration: 'refuse' | 'open';
 }
 
@@ -51,21 +51,20 @@ export function belongsTo(catalog: Catalog, view: ClusterView, request: HistoryR
   }
   const { previous, reason } = verdict;
   if (view.quorum || current?.clusterId !== seen.clusterId) return newHistory(catalog, seen.clusterId, reason, request, random);
-  // Without a quorum, the last members may be ones that lagged. A backup of the last copy of the
-  // data must not be refused.
+  // Without quorum, the remaining members may be lagging. A backup of the last copy of the data must not be refused.
   return {
     ...NOTHING,
     lineage: previous,
     relation: 'unknown',
     parent: catalog.backups.findLast(({ manifest }) => manifest.lineage === previous),
     accepts: request.acceptCluster ? reason : undefined,
-    doubt: `${reason}; without a quorum, the member may only lag`,
+    doubt: `${reason}; without a quorum, the member may just be lagging`,
   };
 }
 
 /**
  * @param comparison undefined if no earlier backup has records to compare
- * @throws WardenError `refused` as above
+ * @throws WardenError `refused` for a new generation that the caller must accept first
  */
 export function afterComparison(
   belonging: Belonging,
@@ -77,26 +76,27 @@ export function afterComparison(
 ): Belonging {
   if (comparison === undefined) return belonging;
   if (comparison.kind === 'other')
-    return newHistory(catalog, clusterId, `${comparison.reason}, although both have the cluster id ${clusterId}`, request, random);
+    return newHistory(catalog, clusterId, `${comparison.reason}, although both have the cluster ID ${clusterId}`, request, random);
   const { parent, relation } = belonging;
-  // A restored cluster has the old records too, so they do not clear a history that moved back.
+  // A restored cluster has the old records too, so matching records do not rule out a history that moved back.
   if (relation !== 'assumed') return belonging;
   if (comparison.kind === 'same') return { ...belonging, relation: 'same' };
   const reason = `no record of the last backup${parent === undefined ? '' : ` ${parent.id}`} is left`;
-  const doubt = `${reason}, so this may be another etcd`;
+  const doubt = `${reason}, so this may be a different etcd cluster`;
   return { ...belonging, relation: 'unknown', accepts: request.acceptCluster ? reason : undefined, doubt };
 }
 
 /**
- * Why the stored backups are not of the cluster that was seen. Undefined if they are, if there are none, or if a restore explains it.
- * @param seenAtMs backups that ended later can have newer data than what was seen
+ * Returns why the stored backups do not belong to the observed cluster. Returns undefined if they do, if there are
+ * none, or if a restore explains the difference.
+ * @param seenAtMs the time of the observation; backups that finished later can have newer data
  */
 export function foreignHistory(catalog: Catalog, view: ClusterView, seenAtMs: number): string | undefined {
   const seen = seenOf(view);
   const current = currentGeneration(catalog.generations);
   const backups = catalog.backups.filter(({ timeMs, manifest }) => timeMs + manifest.timings.totalMs < seenAtMs);
   if (!backups.some(({ manifest }) => manifest.lineage === current?.lineage)) return undefined;
-  // Without a quorum, the members that answer may only lag.
+  // Without quorum, the responding members may just be lagging.
   if (!view.quorum && current?.clusterId === seen.clusterId) return undefined;
   const verdict = detectGeneration({ ...catalog, backups }, seen);
   return verdict.kind === 'new' && announcedRestore(catalog, seen.clusterId) === undefined ? verdict.reason : undefined;
@@ -113,14 +113,14 @@ function newHistory(catalog: Catalog, clusterId: string, reason: string, request
     return { ...opened, opens, announced: true };
   }
   if (request.onNewGeneration === 'refuse' && !request.acceptCluster) {
-    throw new WardenError('refused', `cluster ${request.cluster} is not the one of the earlier backups: ${reason}`, {
-      hint: 'if you restored or rebuilt the cluster, add --accept-cluster. If it is another cluster, correct --endpoints, or give it a name of its own (--cluster)',
+    throw new WardenError('refused', `cluster ${request.cluster} does not match its earlier backups: ${reason}`, {
+      hint: 'if you restored or rebuilt the cluster, add --accept-cluster. If it is a different cluster, correct --endpoints, or give it a name of its own (--cluster)',
     });
   }
   return { ...opened, opens: reason, accepts: request.acceptCluster ? reason : undefined };
 }
 
-/** The highest figures, because a lagging member would look like a history that moved back. */
+/** Uses the highest values of all members, because a lagging member would look like a history that moved back. */
 export function seenOf(view: ClusterView): SeenCluster {
   const statuses = statusesOf(view);
   const highest = (values: readonly bigint[]): bigint => values.reduce((a, b) => (a > b ? a : b), 0n);

@@ -28,23 +28,20 @@ const START = Date.parse('2026-11-22T00:00:00Z');
 const HOUR_MS = 3_600_000;
 const KEYS = Array.from({ length: 12 }, (_, index) => Buffer.from(`k${index}`));
 
-/** An etcd with default settings. All of them have the same ids. */
+/** An etcd with default settings. All such instances have the same IDs. */
 interface Etcd {
   readonly name: string;
   readonly changes: readonly Change[];
   readonly revision: bigint;
   readonly compactRevision: bigint;
   readonly raftIndex: bigint;
-  /** False after a restore, until a client writes: the data is that of another etcd. */
+  /** False from a restore until the first client write, while the data is still that of another etcd. */
   readonly own: boolean;
 }
 
 const fresh = (name: string): Etcd => ({ name, changes: [], revision: 1n, compactRevision: 0n, raftIndex: 4n, own: true });
 
-/**
- * Puts in a loop, as scripts and controllers do. Two etcds then often get the same keys in the same
- * order.
- */
+/** Puts keys in a loop, as scripts and controllers do. Two etcd instances then often get the same keys in the same order. */
 function written(etcd: Etcd, count: number, random: Random): Etcd {
   const changes = [...etcd.changes];
   let { revision, raftIndex } = etcd;
@@ -75,10 +72,7 @@ function compacted(etcd: Etcd): Etcd {
   return { ...etcd, changes, compactRevision: etcd.revision, raftIndex: etcd.raftIndex + 1n };
 }
 
-/**
- * Restores with etcdutl and the same settings, so the ids stay the same. `raise` is
- * --bump-revision.
- */
+/** Simulates a restore with etcdutl and the same settings, so the IDs stay the same. `bump` is --bump-revision. */
 const restored = (name: string, from: Etcd, raise: bigint): Etcd => ({
   ...from,
   name,
@@ -109,7 +103,10 @@ function fileOf({ changes }: Etcd): Promise<Bolt> {
 
 const headOf = ({ revision, compactRevision, raftIndex }: Etcd) => ({ revision, compactRevision, consistentIndex: raftIndex }) as Head;
 
-/** @param catalog from before the backup. @returns undefined if the backup was refused */
+/**
+ * @param catalog the listing from before the backup
+ * @returns undefined if the backup was refused
+ */
 async function backUp(etcd: Etcd, store: MemoryStore, catalog: Catalog, at: number, daemon: boolean): Promise<Manifest | undefined> {
   const request = { cluster: 'prod', onNewGeneration: daemon ? 'open' : 'refuse', acceptCluster: false } as const;
   const view = viewOf(etcd);
@@ -158,7 +155,7 @@ const policy = {
 };
 
 test.each(Array.from({ length: 60 }, (_, seed) => seed))(
-  'the last backup of each cluster with the same ids stays until a person accepts the change (seed %i)',
+  'the last backup of each cluster with the same IDs is kept until an operator accepts the change (seed %i)',
   async (seed) => {
     const random = seeded(seed);
     const store = memoryStore('local');
@@ -172,7 +169,7 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
     for (let step = 0; step < 14; step += 1) {
       const etcd = etcds[current]!;
       switch (random.below(8)) {
-        case 0: // the data directory is lost, and etcd starts anew
+        case 0: // the data directory is lost, and etcd starts empty
           etcds[current] = written(fresh(`etcd ${etcds.length + step}`), random.below(80), random);
           break;
         case 1: {
@@ -207,7 +204,7 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
         [store],
         'prod',
         policy,
-        // The `backup` command uses the listing from before its backup, the daemon a new one.
+        // The `backup` command uses the listing from before its backup. The daemon uses a fresh listing.
         { dryRun: false, catalog: manifest === undefined || random.below(2) === 0 ? undefined : withNewBackup(before, manifest, []) },
         { config: daemonConfig('', []), signal, logger: silentLogger, now: () => new Date(now + 1000), progress: () => {} },
       );
@@ -221,7 +218,7 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
   },
 );
 
-test('if the records of one member differ from the last backup, a second member decides whether this is another etcd', async () => {
+test('if the records of one member differ from the last backup, a second member decides whether this is a different etcd', async () => {
   const store = memoryStore('local');
   const random = seeded(1);
   const etcd = written(fresh('etcd'), 40, random);
@@ -243,7 +240,7 @@ test('if the records of one member differ from the last backup, a second member 
   await expect(checked(damaged)).rejects.toMatchObject({ code: 'refused' });
 });
 
-test('a backup does not continue a history whose recorded changes the cluster no longer has', async () => {
+test('a backup does not continue a history if the cluster has lost changes that are in the change log', async () => {
   const store = memoryStore('local');
   const random = seeded(2);
   const before = written(fresh('etcd'), 20, random);
@@ -254,7 +251,7 @@ test('a backup does not continue a history whose recorded changes the cluster no
   const salt = saltOf({ cluster: 'prod', clusterId });
   const tail = new Tail(salt);
   tail.add(recordsOf(recorded.changes).map(([key, value], index) => ({ main: recorded.changes[index]!.main, key, value })));
-  // The machine was set back to the backup, and more was written than had been recorded.
+  // The VM was rolled back to the backup, and then received more writes than the change log has.
   const now = written(before, 50, random);
   const relationOf = async (etcd: Etcd, records: readonly string[], ended: boolean) => {
     const view = viewOf(etcd);
@@ -270,6 +267,6 @@ test('a backup does not continue a history whose recorded changes the cluster no
   expect(await relationOf(now, [], false)).toBe('same');
   expect(await relationOf(now, tail.records, false)).toBe('other');
   expect(await relationOf(written(recorded, 5, random), tail.records, false)).toBe('same');
-  // After a compaction nothing can be compared, but the recorder has seen the step back.
+  // After a compaction nothing can be compared, but the recorder has detected the rollback.
   expect(await relationOf(now, [], true)).toBe('other');
 });

@@ -19,18 +19,18 @@ const INDEX_AHEAD = 1n;
 export interface HistoryCheckOptions {
   readonly catalog: Catalog;
   readonly view: ClusterView;
-  /** From the figures of the members. */
+  /** The preliminary assignment, based on the member statuses. */
   readonly belonging: Belonging;
   readonly request: HistoryRequest;
-  /** Of etcd-warden's own key, which never changes. Undefined if the key could not be written. */
+  /** The revision of etcd-warden's identity key, which never changes. Undefined if the key could not be written. */
   readonly identityRevision: bigint | undefined;
-  /** The last recorded changes, if there are any. */
+  /** The end of the change log, if there is one. */
   readonly recorded?: Promise<LastRecorded | undefined>;
   readonly random: RandomBytes;
   readonly signal: AbortSignal;
 }
 
-/** Keeps the result for the snapshot that was judged last. */
+/** Keeps the result for the most recently evaluated snapshot. */
 export class HistoryCheck {
   readonly #options: HistoryCheckOptions;
   readonly #clusterId: string;
@@ -56,9 +56,9 @@ export class HistoryCheck {
   }
 
   /**
-   * @param others whether another member can be asked
-   * @throws WardenError `refused` for another history that the caller must accept first,
-   *   `history-broken` when another member should decide
+   * @param others whether another member can be tried
+   * @throws WardenError `refused` for a different history that the caller must accept first, `history-broken` when
+   *   another member should decide
    */
   async judge(db: Bolt, head: Head, candidate: Candidate, others: boolean): Promise<void> {
     this.#raftIndex = head.consistentIndex ?? 0n;
@@ -69,7 +69,7 @@ export class HistoryCheck {
     }
   }
 
-  /** Notes some records of the snapshot that was accepted, for the next backup. Members can hash their data meanwhile. */
+  /** Fingerprints some records of the accepted snapshot for the next backup. The members can compute their hashes in the meantime. */
   async note(db: Bolt, head: Head): Promise<void> {
     const { identityRevision, signal } = this.#options;
     try {
@@ -87,11 +87,11 @@ export class HistoryCheck {
     if (records === undefined) return;
     const comparison = await this.#compare(records, head);
     if (comparison?.kind === 'other' && others && !this.#hasDiffered) {
-      // One member alone may have damaged data, so the second one decides.
+      // A single member may have damaged data, so a second member decides.
       this.#hasDiffered = true;
       const message = `${status.name || status.endpoint} does not continue the last backup: ${comparison.reason}`;
       throw new WardenError('history-broken', message, {
-        hint: 'another member is asked; if it continues the last backup, this one is damaged',
+        hint: 'another member is tried next; if that member continues the last backup, this member is damaged',
       });
     }
     this.#belonging = afterComparison(belonging, comparison, catalog, this.#clusterId, request, random);
@@ -117,30 +117,30 @@ export class HistoryCheck {
     return comparison;
   }
 
-  /** Changes were recorded after the last backup, so they show a step back that the backups do not. */
+  /** The change log extends past the last backup, so it can reveal a rollback that the backups cannot. */
   async #compareRecorded(records: Bucket, head: Head): Promise<Comparison | undefined> {
     const { belonging, signal } = this.#options;
     const recorded = await this.#options.recorded;
     if (recorded?.lineage !== belonging.lineage) return undefined;
     const isComparable = recorded.salt === this.#salt;
     const comparison = await compareFingerprints(isComparable ? recorded.records : [], records, head, { salt: this.#salt, signal });
-    if (comparison.kind === 'other') return { kind: 'other', reason: `${comparison.reason} as in the recorded changes` };
+    if (comparison.kind === 'other') return { kind: 'other', reason: `${comparison.reason} as in the change log` };
     if (comparison.kind === 'same' || !recorded.ended) return undefined;
     return {
       kind: 'other',
-      reason: `the cluster went back to an earlier state, after changes up to revision ${recorded.revision} were recorded`,
+      reason: `the cluster was rolled back to an earlier state after changes up to revision ${recorded.revision} were recorded`,
     };
   }
 }
 
-/** A damaged file of the last member is kept, and marked as suspect. */
+/** A damaged snapshot from the last available member is kept, and marked as suspect. */
 function isDamage(error: unknown): boolean {
   return error instanceof WardenError && error.code === 'bolt-damaged';
 }
 
 /**
- * Every revision takes at least one raft entry. Only after a restore does the raft index grow less,
- * because the log begins again.
+ * Every revision takes at least one raft entry. The raft index can grow less than the revision only after a restore,
+ * which restarts the log.
  */
 function hasYoungerLog({ revision, consistentIndex }: Head, before: Manifest): boolean {
   const beforeRevision = BigInt(before.revision);
@@ -148,7 +148,7 @@ function hasYoungerLog({ revision, consistentIndex }: Head, before: Manifest): b
   return consistentIndex - BigInt(before.history.raftIndex) + INDEX_AHEAD < revision - beforeRevision;
 }
 
-/** Newest first. Backups before one with an unknown relation may have another history. */
+/** Returns the backups newest first. Backups before one with an unknown relation may have a different history. */
 function comparable({ backups }: Catalog, lineage: string): Backup[] {
   const own = backups.filter(({ manifest }) => manifest.lineage === lineage);
   const seam = own.findLastIndex(({ manifest }) => manifest.history?.relation === 'unknown');

@@ -4,7 +4,7 @@ import { timeGiven, timeOfSnapshot } from './import-time.ts';
 const NOW = new Date('2026-11-22T12:00:00.000Z');
 const modified = new Date('2026-11-22T10:00:00.000Z');
 
-describe('when a snapshot of another tool was taken', () => {
+describe('the time of a snapshot from another tool', () => {
   test.each([
     ['etcd-snapshot-node-a-1763805600', '2025-11-22T10:00:00.000Z'],
     ['on-demand-node-a-1763805600.zip', '2025-11-22T10:00:00.000Z'],
@@ -13,13 +13,13 @@ describe('when a snapshot of another tool was taken', () => {
     ['c-8rlwp-rl-jsn7k_2021-01-08T21:16:56Z.zip', '2021-01-08T21:16:56.000Z'],
     ['2021-99-99T21:16:56Z_etcd', modified.toISOString()],
     ['snapshot.db', modified.toISOString()],
-    // This is later than the last change of the file, so it is not a time.
+    // This is later than the file's modification time, so it is not a timestamp.
     ['build-4000000000', modified.toISOString()],
   ])('%s', (name, time) => {
     expect(timeOfSnapshot({ path: name, modified }, [], NOW)).toEqual({ time: new Date(time), undated: false });
   });
 
-  test('the folder tells it if the file does not, and if there is no other file in it', () => {
+  test('comes from the directory name if the file name has no time and the directory has no other file', () => {
     const [one, other] = ['/b/etcd-2026-11-20T10:00:00Z/snapshot.db', '/b/etcd-2026-11-20T10:00:00Z/other.db'].map((path) => ({
       path,
       modified,
@@ -28,7 +28,7 @@ describe('when a snapshot of another tool was taken', () => {
     expect(timeOfSnapshot(one!, [other!], NOW)).toEqual({ time: modified, undated: true });
   });
 
-  test('several files with the same time are undated, unless their names tell it', () => {
+  test('is undated for several files with the same modification time, unless their names contain a time', () => {
     const at = (path: string, seconds: number) => ({ path, modified: new Date(modified.getTime() + seconds * 1000) });
     const files = [at('a.db', 0), at('b.db', 90), at('snapshot_2026-11-20_100000.db', 0)];
     expect(

@@ -1,4 +1,4 @@
-/** Finds out when a snapshot was taken: from the name of the file or its folder, or from its last change. */
+/** Determines when a snapshot was taken, from the name of the file or its directory, or from its modification time. */
 import { basename, dirname, resolve } from 'node:path';
 import { isCopyTime } from '../catalog/imported.ts';
 import { SKEW_MS, timeNamed } from '../catalog/snapshot-names.ts';
@@ -11,14 +11,13 @@ export interface DatedFile {
 
 export interface SnapshotTime {
   readonly time: Date;
-  /** The time is only that of a copy. */
+  /** The time only shows when the file was copied. */
   readonly undated: boolean;
 }
 
 /**
- * @param others further files that are imported with it, and imported ones without a time in their names
- * @throws WardenError `usage` for a time in the future: until then, the backup would count as the
- *   newest
+ * @param others the other files in this import, and previously imported files without a time in their names
+ * @throws WardenError `usage` for a time in the future, because the backup would count as the newest until then
  */
 export function timeOfSnapshot(file: DatedFile, others: readonly DatedFile[], now: Date): SnapshotTime {
   const named = timeFromNames(file, others);
@@ -29,7 +28,7 @@ export function timeOfSnapshot(file: DatedFile, others: readonly DatedFile[], no
 
 function timeFromNames({ path, modified }: DatedFile, others: readonly DatedFile[]): Date | undefined {
   const folder = dirname(resolve(path));
-  // The date of a folder with several snapshots is that of a copy.
+  // The date in the name of a directory with several snapshots is the date of a copy.
   const isAlone = others.every((other) => dirname(resolve(other.path)) !== folder || resolve(other.path) === resolve(path));
   return timeNamed(basename(path), modified) ?? (isAlone ? timeNamed(basename(folder), modified) : undefined);
 }
@@ -39,7 +38,7 @@ export function timeGiven(text: string, now: Date): Date {
   const time = new Date(/^\d{4}-\d{2}-\d{2}(?:[T ]\d{2}:\d{2}(?::\d{2}(?:\.\d{1,3})?)?)?$/.test(text) ? `${withTime(text)}Z` : text);
   if (Number.isNaN(time.getTime()) || !/^\d{4}-/.test(text))
     throw new WardenError('usage', `--time ${JSON.stringify(text)} is not a time`, {
-      hint: 'for example 2026-11-22T10:00:00Z; without a zone, it is in UTC',
+      hint: 'use a time such as 2026-11-22T10:00:00Z; a time without a zone is in UTC',
     });
   return notInFuture(time, now);
 }
@@ -51,6 +50,6 @@ function withTime(text: string): string {
 function notInFuture(time: Date, now: Date): Date {
   if (time.getTime() <= now.getTime() + SKEW_MS) return time;
   throw new WardenError('usage', `the snapshot has the time ${time.toISOString()}, which is in the future`, {
-    hint: 'a clock was wrong; set the right time with --time',
+    hint: 'a clock was wrong; set the correct time with --time',
   });
 }

@@ -1,6 +1,6 @@
 /**
- * Imports the snapshot file of another tool as a backup. It is checked completely before any store
- * gets it. Only a member could tell its cluster or prove it, so both stay unknown.
+ * Imports a snapshot file from another tool as a backup. The file is checked completely before any upload. Only a
+ * member could identify its cluster or prove it, so the cluster stays unknown and the backup unproved.
  */
 import { createHash, randomBytes, randomInt } from 'node:crypto';
 import { createReadStream } from 'node:fs';
@@ -42,9 +42,9 @@ import { checkSpool, neededBytes, spoolFolder } from './spool-folder.ts';
 
 export interface ImportRequest {
   readonly cluster: string;
-  /** Without it, the names or the last change of the file tell the time. */
+  /** Defaults to the time in the file or directory name, or to the file's modification time. */
   readonly time?: Date | undefined;
-  /** All files of this command. If they have the same time, a copy has set it. */
+  /** All files passed to this command. If they have the same modification time, a copy operation has set it. */
   readonly files: readonly string[];
   readonly label?: string | undefined;
   readonly recipients: readonly string[];
@@ -57,7 +57,7 @@ export interface ImportLine {
   readonly outcome: 'imported' | 'partial' | 'present';
   readonly id: string;
   readonly time: string;
-  /** `time` is only that of a copy. */
+  /** `time` only shows when the file was copied. */
   readonly undated?: true;
   readonly revision: string;
   readonly keyCount: number;
@@ -67,9 +67,9 @@ export interface ImportLine {
 }
 
 /**
- * @throws WardenError `nothing-found` without a file; `not-bolt`, `not-etcd`, `bolt-damaged`,
- *   `snapshot-wrong-length`, `snapshot-hash-mismatch`, `verification-failed` for a damaged one;
- *   `usage` for a time in the future; or why no store took it
+ * @throws WardenError `nothing-found` for a missing file; `not-bolt`, `not-etcd`, `bolt-damaged`,
+ *   `snapshot-wrong-length`, `snapshot-hash-mismatch` or `verification-failed` for a damaged file; `usage` for a time
+ *   in the future; or the reason why no store accepted the backup
  */
 export async function importSnapshot(
   path: string,
@@ -137,7 +137,7 @@ export async function importSnapshot(
         },
       );
       const results = destinations.results(await publish(manifest, signer, sealer.spool, destinations.ready, context));
-      // The sort of the key index needs this memory.
+      // Sorting the key index needs this memory.
       await examination.close();
       examination = examined = undefined;
       collectGarbage();
@@ -170,7 +170,7 @@ async function publish(
   const { cluster, id, stored } = manifest;
   const key = dataKey(cluster, id, stored.encryption);
   const uploads = stores.map((store) => {
-    const message = `sending ${id} to ${store.name}`;
+    const message = `uploading ${id} to ${store.name}`;
     const onProgress = (bytes: number): void => progress({ step: 'upload', message, bytes, totalBytes: stored.bytes, subject: store.name });
     return upload(store, { key, logger }, spool, { signal, onProgress });
   });
@@ -195,14 +195,14 @@ function compose(
     clusterId: '0',
     clusterIdAtEnd: '0',
     lineage: IMPORTED_LINEAGE,
-    // The file does not contain the server's version, only those of its schema and of its cluster.
+    // The file does not contain the server version, only the storage version and the cluster version.
     etcdVersion: releaseOf(head),
     ...(head.storageVersion === undefined ? {} : { storageVersion: head.storageVersion }),
     raftTerm: String(head.term ?? 0n),
     marks: [],
     ...contentFields(head, sealed),
     keyCount,
-    unproved: { code: 'imported', reason: 'the backup was imported, so no member could be asked' },
+    unproved: { code: 'imported', reason: 'the backup was imported, so no member could be queried' },
     timings: { streamMs: ms, totalMs: ms },
     stores,
     warnings: [],
@@ -210,13 +210,13 @@ function compose(
   };
 }
 
-/** Other files of this command, and imported ones whose time may also be that of a copy. */
+/** Returns the other files of this command, and previously imported files whose time may also come from a copy. */
 async function othersOf(path: string, files: readonly string[], { backups }: Catalog): Promise<DatedFile[]> {
   const others = files.filter((file) => resolve(file) !== resolve(path));
   const found = await Promise.all(others.map((file) => stat(file).catch(() => undefined)));
   const stored = backups.flatMap(({ manifest: { imported, time } }) =>
     imported !== undefined && imported.name !== basename(path) && (imported.undated === true || imported.modified === time)
-      ? // In a folder of its own, because its real one is not known.
+      ? // Use a separate directory, because the original directory is unknown.
         [{ path: join('/', imported.sha256, imported.name), modified: new Date(imported.modified) }]
       : [],
   );
@@ -227,8 +227,8 @@ async function othersOf(path: string, files: readonly string[], { backups }: Cat
 }
 
 /**
- * People import the same folder again to get only the new files.
- * @param hasTime an undated one does not count, because the user now tells its time
+ * Users import the same directory again to pick up only the new files.
+ * @param hasTime the user now specifies the time, so an undated import does not count
  */
 function importedBefore(catalog: Catalog, databaseSha256: string, stores: readonly Store[], hasTime: boolean): Manifest | undefined {
   return catalog.backups.find(
@@ -252,7 +252,7 @@ function lineOf(file: string, manifest: Manifest): Omit<ImportLine, 'outcome' | 
   };
 }
 
-/** Of the file as it is on the disk. */
+/** Hashes the file as it is on disk. */
 async function sha256Of(path: string, signal: AbortSignal): Promise<string> {
   const sha256 = createHash('sha256');
   try {

@@ -40,7 +40,7 @@ interface Made {
   readonly stores: readonly MemoryStore[];
 }
 
-/** A whole backup on stores `local` and `s3`, without an index. */
+/** Creates a complete backup on the stores `local` and `s3`, without an index. */
 async function backup(options: { encrypted?: boolean; time?: string; stores?: readonly MemoryStore[] } = {}): Promise<Made> {
   const stores = options.stores ?? [memoryStore('local'), memoryStore('s3')];
   const keys = Array.from({ length: 30 }, (_, i) => Buffer.from(`/registry/pods/p${i}`));
@@ -95,7 +95,7 @@ async function directoryOn(made: Made, store: MemoryStore, identities?: readonly
   return openKeyIndex(snapshot, { identities, signal });
 }
 
-/** Whether the index on a store gives the newest value of a key. */
+/** Whether the index on a store returns the newest value of a key. */
 async function answers(made: Made, store: MemoryStore, identities?: readonly string[]): Promise<boolean> {
   const directory = await directoryOn(made, store, identities);
   const wanted = made.changes.findLast(({ tombstone }) => !tombstone)!;
@@ -124,7 +124,7 @@ describe('the index of a published backup', () => {
     }
   });
 
-  test('is stored although another store refuses it', async () => {
+  test('is stored even if another store rejects it', async () => {
     const made = await backup();
     const [local, s3] = made.stores as [MemoryStore, MemoryStore];
     local.fail('upload', new WardenError('store-denied', 'no'), '.index.');
@@ -135,10 +135,10 @@ describe('the index of a published backup', () => {
       { store: 's3', outcome: 'built' },
     ]);
     expect(has(s3, made)).toBe(true);
-    expect(context.said('did not take the key index')).toBe(true);
+    expect(context.said('failed to upload the key index')).toBe(true);
   });
 
-  test('reports a failed build for each store, and throws nothing', async () => {
+  test('reports a failed build for each store, and does not throw', async () => {
     const made = await backup({ encrypted: true });
     const damaged = Buffer.from(made.plain);
     damaged.fill(0xff, 3 * 1024, 20 * 1024);
@@ -176,7 +176,7 @@ describe('missing indexes', () => {
     expect(await indexNewest(stores, clusterConfig(), undefined, contextFor())).toEqual([]);
   });
 
-  test('are told in the order of the stores, whichever answers first', async () => {
+  test('are reported in store order, whichever store responds first', async () => {
     const made = await backup();
     const [slow, quick] = made.stores as [MemoryStore, MemoryStore];
     const { head } = slow;
@@ -203,7 +203,7 @@ describe('missing indexes', () => {
     expect(await copyIndex(made.manifest, s3, local, contextFor())).toMatchObject({ outcome: 'present' });
   });
 
-  test('are built for the stores that answer, if another one fails', async () => {
+  test('are built for the reachable stores if another store fails', async () => {
     const made = await backup();
     const [local, s3] = made.stores as [MemoryStore, MemoryStore];
     s3.fail('head', new WardenError('store-unavailable', 'no route'));
@@ -215,7 +215,7 @@ describe('missing indexes', () => {
     expect(has(local, made)).toBe(true);
   });
 
-  test('of an encrypted backup cannot be built without an identity, and the result says so', async () => {
+  test('of an encrypted backup cannot be built without an identity, which the result reports', async () => {
     const made = await backup({ encrypted: true });
     const cluster = clusterConfig({ encryption: { recipients: [RECIPIENT], identity: undefined } });
     expect(await indexNewest(made.stores, cluster, undefined, contextFor())).toMatchObject([
@@ -246,12 +246,12 @@ describe('missing indexes', () => {
     s3.fail('stream', new WardenError('store-unavailable', 'gone'), '.index.');
     const context = contextFor();
     expect(await indexNewest(made.stores, clusterConfig(), undefined, context)).toMatchObject([{ store: 'local', outcome: 'built' }]);
-    expect(context.said('was not copied')).toBe(true);
+    expect(context.said('failed to copy the key index')).toBe(true);
     expect(await answers(made, local)).toBe(true);
   });
 });
 
-describe('the repair of an index', () => {
+describe('repairing an index', () => {
   test('replaces a damaged index', async () => {
     const made = await backup();
     const [local] = made.stores as [MemoryStore];
@@ -268,7 +268,7 @@ describe('the repair of an index', () => {
     expect(await answers(made, local)).toBe(true);
   });
 
-  test('finds and replaces a cut index, and one of another backup', async () => {
+  test('detects and replaces a truncated index, and the index of a different backup', async () => {
     const stores = [memoryStore('local')];
     const one = await backup({ stores, time: '2026-11-22T10:00:00.123Z' });
     const other = await backup({ stores, time: '2026-11-22T11:00:00.123Z' });
@@ -278,7 +278,7 @@ describe('the repair of an index', () => {
     local.objects.set(key, local.objects.get(indexKey('prod', other.manifest.id, 'none'))!);
     await expect(directoryOn(one, local)).rejects.toMatchObject({
       code: 'index-invalid',
-      message: `the key index of ${one.manifest.id} is unusable: it belongs to another backup, ${other.manifest.id}`,
+      message: `the key index of ${one.manifest.id} is unusable: it belongs to a different backup, ${other.manifest.id}`,
     });
     const { body } = local.objects.get(key)!;
     for (const length of [0, 5, 40, body.length - 1]) {

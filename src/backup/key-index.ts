@@ -1,7 +1,6 @@
 /**
- * Builds, copies and repairs the key indexes of backups (src/inspect/index). An index makes
- * questions about keys fast, but a backup is complete without it. So a failure here never fails a
- * backup, and the daemon builds missing indexes later.
+ * Builds, copies and repairs the key indexes of backups (src/inspect/index). An index speeds up queries about keys, but
+ * a backup is complete without it. So a failure here never fails a backup, and the daemon builds missing indexes later.
  */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
@@ -42,16 +41,16 @@ export interface IndexLine {
   readonly error?: ErrorDetails;
 }
 
-/** Only the newest backups get a missing index, because people mostly ask these. */
+/** Missing indexes are added only for the newest backups, which users query most. */
 const NEWEST = 3;
 
 /** For smaller databases, a separate process would need more memory than it saves. */
 const LARGE = 128 * 2 ** 20;
 
-/** One frame. */
+/** The size of one frame. */
 const STEP = 2 ** 20;
 
-/** In steps. A collection takes some 15 ms. */
+/** A garbage collection takes about 15 ms. */
 const COLLECT_EVERY = 32;
 
 /**
@@ -74,8 +73,8 @@ interface PlainSource {
 }
 
 /**
- * Indexes a new backup from its spool, and puts the index on each of the stores. Without an
- * identity, an encrypted backup can be indexed only now.
+ * Indexes a new backup from its spool, and uploads the index to each store. Without an identity, this is the only
+ * chance to index an encrypted backup.
  * @returns one line for each store. Never throws.
  */
 export async function indexPublished(
@@ -89,15 +88,14 @@ export async function indexPublished(
     const source = { file, stream: () => inOrder(file, context.signal) };
     return await withIndex(manifest, source, { stores, recipients }, context, (index) => sendAll(manifest, index, stores, context));
   } catch (error) {
-    context.logger.warn({ id: manifest.id, err: asError(error) }, 'the key index was not built');
+    context.logger.warn({ id: manifest.id, err: asError(error) }, 'failed to build the key index');
     return stores.map((store) => failed(manifest.id, store.name, error));
   }
 }
 
 /**
- * Adds missing indexes of the newest backups: as a copy from another store, or built from the
- * backup.
- * @returns one line for each index that was missing, with failures
+ * Adds missing indexes for the newest backups, by copying them from another store or building them from the backup.
+ * @returns one line for each missing index, including failures
  */
 export async function indexNewest(
   stores: readonly Store[],
@@ -108,7 +106,7 @@ export async function indexNewest(
   const { signal } = context;
   context.progress({ step: 'index', message: 'looking for key indexes' });
   const { backups } = await ownCatalog(stores, cluster.name, context, { cache: catalogCache(context.config), patienceMs: PATIENCE_MS });
-  // The index of a suspect backup may be impossible to build, and it would be tried forever.
+  // The index of a suspect backup may be impossible to build, and would be retried forever.
   const newest = backups.filter(({ state, suspect }) => state !== 'damaged' && suspect === undefined).slice(-NEWEST);
   const lines: IndexLine[] = [];
   const silent = new Set<string>();
@@ -125,7 +123,7 @@ export async function indexNewest(
       }
     });
     await Promise.all(heads);
-    // In the order of the configuration, whichever answered first.
+    // Keep the configuration order, whichever store responded first.
     const [holding, lacking] = [true, false].map((wanted) => stores.filter((store) => isPresent.get(store) === wanted)) as [
       Store[],
       Store[],
@@ -136,7 +134,7 @@ export async function indexNewest(
 }
 
 /**
- * Builds the index again from the copy on the same store, and replaces the old index.
+ * Rebuilds the index from the copy on the same store, and replaces the old index.
  * @throws WardenError `key-missing` without an identity, `verification-failed` when the copy is
  *   damaged, or the error of the store
  */
@@ -150,7 +148,7 @@ export async function repairIndex(
   const recipients = context.config.clusters[manifest.cluster]?.encryption.recipients ?? [];
   return fromStore(manifest, store, identities, context, (source) =>
     withIndex(manifest, source, { stores: [store], recipients }, context, async (index) => {
-      // Stores overwrite nothing. For a moment, readers find no index and read the backup itself.
+      // Stores never overwrite objects. Until the upload completes, readers find no index and read the backup itself.
       const removal = await store.delete(keyOf(manifest), { signal: context.signal });
       if (removal.outcome === 'kept') {
         const until = removal.until === undefined ? '' : ` until ${removal.until.toISOString()}`;
@@ -198,7 +196,7 @@ async function addMissing(
     for (const to of missing) {
       const line = await copyIndex(manifest, from, to, context).catch((error: unknown) => {
         context.signal.throwIfAborted();
-        context.logger.warn({ id: manifest.id, from: from.name, to: to.name, err: asError(error) }, 'the key index was not copied');
+        context.logger.warn({ id: manifest.id, from: from.name, to: to.name, err: asError(error) }, 'failed to copy the key index');
         return undefined;
       });
       if (line !== undefined) lines.push(line);
@@ -216,19 +214,19 @@ async function addMissing(
     return [...lines, ...built];
   } catch (error) {
     context.signal.throwIfAborted();
-    context.logger.warn({ id: manifest.id, store: source.name, err: asError(error) }, 'the key index was not built');
+    context.logger.warn({ id: manifest.id, store: source.name, err: asError(error) }, 'failed to build the key index');
     return [...lines, ...missing.map((store) => failed(manifest.id, store.name, error))];
   }
 }
 
-/** Prefers a sound copy on a local store. */
+/** Prefers an intact copy on a local store. */
 function bestOf(backup: Backup, stores: readonly Store[]): Store {
   const sources = sourcesOf(backup);
   const known = stores.filter(({ name }) => sources.includes(name));
   return known.find(({ kind }) => kind === 'local') ?? known[0] ?? stores[0]!;
 }
 
-/** Checks the hash, because an index of wrong data would give wrong answers forever. */
+/** Checks the hash, because an index built from corrupt data would return wrong results forever. */
 async function fromStore<Result>(
   manifest: Manifest,
   store: Store,
@@ -240,7 +238,7 @@ async function fromStore<Result>(
   if (encryption === 'age' && identities === undefined) {
     const message = `cannot build the key index of ${manifest.id}: the backup is encrypted, and no identity is configured`;
     throw new WardenError('key-missing', message, {
-      hint: 'the backup is complete without it; set encryption.identity, or run this on a machine that has the identity',
+      hint: 'the backup is complete without it; set encryption.identity, or run this on a host that has the identity',
     });
   }
   const key = dataKey(manifest.cluster, manifest.id, encryption);
@@ -271,7 +269,7 @@ async function fromStore<Result>(
 async function* inOrder(file: RandomAccess, signal: AbortSignal): AsyncGenerator<Buffer, void, undefined> {
   for (let at = 0; at < file.size; at += STEP) {
     yield await file.read(at, Math.min(STEP, file.size - at), signal);
-    // Frames stay in the cache of the file for so long that V8's small collections miss them.
+    // Frames stay in the file's cache for so long that V8's minor garbage collections miss them.
     if ((at / STEP) % COLLECT_EVERY === COLLECT_EVERY - 1) collectGarbage();
   }
 }
@@ -292,7 +290,7 @@ async function withIndex<Result>(
   const encrypted = manifest.stored.encryption === 'age';
   if (encrypted && to.recipients.length === 0) {
     const message = `cannot build the key index of ${id}: the backup is encrypted, and no recipients are configured`;
-    throw new WardenError('refused', message, { hint: 'set encryption.recipients: an unencrypted index would show every key' });
+    throw new WardenError('refused', message, { hint: 'set encryption.recipients: an unencrypted index would expose every key' });
   }
   const sealer = await createSealer({
     spoolPath: join(await spoolFolder(to.stores, context.config.stateDir), temporaryName()),
@@ -322,7 +320,7 @@ async function withIndex<Result>(
 async function sendAll(manifest: Manifest, index: SealedIndex, stores: readonly Store[], context: JobContext): Promise<IndexLine[]> {
   const { id } = manifest;
   const lines: IndexLine[] = [];
-  // The store whose folder has the spool comes last, because it renames the spool.
+  // The store whose directory holds the spool comes last, because it renames the spool.
   const hasSpool = ({ spoolFolder: folder }: Store): boolean => folder !== undefined && index.spool.path.startsWith(`${folder}/`);
   for (const store of [...stores].sort((a, b) => Number(hasSpool(a)) - Number(hasSpool(b)))) {
     try {
@@ -330,7 +328,7 @@ async function sendAll(manifest: Manifest, index: SealedIndex, stores: readonly 
       lines.push({ id, store: store.name, outcome, bytes: index.stored.bytes });
     } catch (error) {
       context.signal.throwIfAborted();
-      context.logger.warn({ id, store: store.name, err: asError(error) }, 'the store did not take the key index');
+      context.logger.warn({ id, store: store.name, err: asError(error) }, 'failed to upload the key index to the store');
       lines.push(failed(id, store.name, error));
     }
   }
@@ -343,13 +341,13 @@ async function sendAll(manifest: Manifest, index: SealedIndex, stores: readonly 
   return stores.flatMap(({ name }) => lines.filter((line) => line.store === name));
 }
 
-/** The manifest cannot name the index, which is built later. */
+/** The index needs its own signature, because it is built after the manifest. */
 async function signIndex(manifest: Manifest, { stored }: SealedIndex, stores: readonly Store[], context: JobContext): Promise<void> {
   const facts = factContext(context, manifest.cluster);
   if (facts.signer === undefined || stores.length === 0) return;
   await signObjects(stores, manifest, [stored.sha256], facts).catch((error: unknown) => {
     context.signal.throwIfAborted();
-    context.logger.warn({ id: manifest.id, err: asError(error) }, 'the signature of the key index was not stored');
+    context.logger.warn({ id: manifest.id, err: asError(error) }, 'failed to store the signature of the key index');
   });
 }
 

@@ -8,22 +8,20 @@ const view = (...answering: readonly boolean[]) =>
   ({ members: answering.map(member), voters: answering.length }) as unknown as OnlyMember['view'];
 const only: OnlyMember = { revision: 1_000n, status, view: view(false, true, false), parent: undefined, recorded: undefined };
 
-test('a backup from the only member that answers tells how much it may lack', () => {
+test('a backup from the only responding member warns about the data that it may lack', () => {
   expect(whyBehind(only)).toBe(
-    'only m2 of 3 voters was asked, at revision 1000. If it is behind the others, the backup lacks what was written in the last moments',
+    'only m2 of 3 voters was queried, at revision 1000. If it is behind the others, the backup lacks the most recent writes',
   );
   const parent = { id: 'ID', manifest: { revision: '5000' } } as unknown as Backup;
-  expect(whyBehind({ ...only, parent })).toContain('lacks 4000 revisions at least, because backup ID has revision 5000');
-  expect(whyBehind({ ...only, parent, recorded: { revision: 12_000n } })).toContain(
-    '11000 revisions at least, because the recorded changes',
-  );
+  expect(whyBehind({ ...only, parent })).toContain('lacks at least 4000 revisions, because backup ID has revision 5000');
+  expect(whyBehind({ ...only, parent, recorded: { revision: 12_000n } })).toContain('at least 11000 revisions, because the change log');
   const lost = { ...status, leader: 0n, raftAppliedIndex: 850n };
   expect(whyBehind({ ...only, status: lost })).toContain(
-    '50 entries of the log that it had not applied; all that was written since it lost its leader',
+    '50 raft log entries that the member had not applied; all writes since the member lost its leader',
   );
 });
 
-test('nothing is said if another member was compared, or if there is no other one', () => {
+test('there is no warning if another member was compared, or if there is no other member', () => {
   expect(whyBehind({ ...only, view: view(true, true, false) })).toBeUndefined();
   expect(whyBehind({ ...only, view: view(true) })).toBeUndefined();
 });

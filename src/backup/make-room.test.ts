@@ -19,7 +19,7 @@ const data = Buffer.alloc(5, 1);
 const sha256 = createHash('sha256').update(data).digest('hex');
 const stored = { bytes: 5, sha256, crc32: '0123abcd', compression: 'zstd-seekable', encryption: 'age' } as const;
 
-/** Four backups on a disk with room for as many, and one MiB each. */
+/** Creates four backups of one MiB each on a disk that holds exactly four. */
 async function fullDisk(keepLast: number) {
   const store = memoryStore('disk');
   const ids = ['18', '19', '20', '21'].map(
@@ -50,17 +50,17 @@ function left(store: MemoryStore, ids: readonly string[]): number[] {
   return ids.flatMap((id, index) => ([...store.objects.keys()].some((key) => key.startsWith(`prod/${id}.r`)) ? [index] : []));
 }
 
-test('a full store loses the oldest backups that the rules allow, until the next one fits', async () => {
+test('the oldest backups that retention allows are removed from a full store until the next backup fits', async () => {
   const { store, ids, make } = await fullDisk(1);
   await make(2 * MIB);
   expect(left(store, ids)).toEqual([2, 3]);
 });
 
-test('it never goes below the rules, and says how much is missing', async () => {
+test('backups that retention keeps are never removed, and the error reports how much space is missing', async () => {
   const { store, ids, make } = await fullDisk(3);
   await expect(make(3 * MIB)).rejects.toMatchObject({
     code: 'disk-full',
-    message: expect.stringContaining('2.00 MiB are missing, and the retention rules keep all others'),
+    message: expect.stringContaining('another 2.00 MiB is needed, and the retention rules keep all remaining backups'),
     hint: expect.stringContaining('one more backup'),
   });
   expect(left(store, ids)).toEqual([1, 2, 3]);
@@ -70,10 +70,10 @@ test('it never goes below the rules, and says how much is missing', async () => 
   expect(left(held.store, held.ids)).toEqual([0, 2, 3]);
 });
 
-test('nothing goes if the newest verified backup cannot be read again', async () => {
+test('nothing is removed if the newest verified backup cannot be re-verified', async () => {
   const { store, ids, make } = await fullDisk(1);
   const newest = (await readCatalog([store], 'prod', { signal: new AbortController().signal })).backups.at(-1)!;
   store.objects.set(keyOfData(newest.manifest), { body: Buffer.alloc(5, 2), modified: store.now });
-  await expect(make(MIB)).rejects.toThrow(`nothing was removed, because the newest verified backup ${newest.id} could not be read again`);
+  await expect(make(MIB)).rejects.toThrow(`nothing was removed, because the newest verified backup ${newest.id} could not be re-verified`);
   expect(left(store, ids)).toEqual([0, 1, 2, 3]);
 });

@@ -1,6 +1,6 @@
 /**
- * Makes room for the next backup on a full store. Otherwise there would never be one again, because
- * `prune` only runs after a backup. It removes nothing that the next `prune` would not remove as well.
+ * Frees up space for the next backup on a full store. Otherwise backups would stop permanently, because `prune` only
+ * runs after a backup. Removes only backups that the next `prune` would remove as well.
  */
 import { identityFor } from '../archive/identity.ts';
 import { removeBackup } from '../catalog/remove.ts';
@@ -25,10 +25,10 @@ export interface RoomRequest {
 }
 
 /**
- * The oldest backup goes first, and only as many as necessary. Before, the newest verified backup is read
- * again: it may be all that is left if the next one fails.
- * @param full the error of the store, which has no room
- * @throws WardenError `disk-full` with the missing bytes
+ * Removes the oldest backups first, and only as many as necessary. Re-verifies the newest verified backup beforehand,
+ * because it may be the only one left if the next backup fails.
+ * @param full the error that the full store returned
+ * @throws WardenError `disk-full` with the number of missing bytes
  */
 export async function makeRoom(store: Store, full: StoreFull, request: RoomRequest): Promise<void> {
   const { stores, catalog, cluster, neededBytes, context } = request;
@@ -47,16 +47,18 @@ export async function makeRoom(store: Store, full: StoreFull, request: RoomReque
     progress({ step: 'prune', message: `${store.name} is full: removing ${id}`, subject: store.name });
     const { outcome } = await removeBackup(store, { cluster: cluster.name, id, stores, newer, signal });
     if (outcome !== 'removed') continue;
-    logger.info({ id, store: store.name, reasons }, 'backup removed, because the store is full');
+    logger.info({ id, store: store.name, reasons }, 'backup removed because the store is full');
     const left = await fullness(store, neededBytes, signal);
     if (left === undefined) return;
     latest = left;
   }
-  const why = isEmptyPolicy(cluster.retention) ? 'no retention rule allows to remove one' : 'the retention rules keep all others';
+  const why = isEmptyPolicy(cluster.retention)
+    ? 'no retention rule allows removing a backup'
+    : 'the retention rules keep all remaining backups';
   throw tooFull(store, latest, why);
 }
 
-/** @throws other errors of the store */
+/** @throws any store error other than {@link StoreFull} */
 async function fullness(store: Store, neededBytes: number, signal: AbortSignal): Promise<StoreFull | undefined> {
   try {
     await store.check(neededBytes, { signal });
@@ -71,13 +73,13 @@ async function requireSound(id: string, store: Store, full: StoreFull, { catalog
   const backup = catalog.backups.find((each) => each.id === id)!;
   const { outcome, reason } = await verifyCopy(backup, store, 'content', await identityFor(cluster), context);
   if (outcome !== 'ok')
-    throw tooFull(store, full, `nothing was removed, because the newest verified backup ${id} could not be read again: ${reason}`);
+    throw tooFull(store, full, `nothing was removed, because the newest verified backup ${id} could not be re-verified: ${reason}`);
 }
 
 function tooFull(store: Store, cause: StoreFull, why: string): StoreFull {
-  const missing = cause.missingBytes === undefined ? cause.message : `${formatBytes(cause.missingBytes)} are missing`;
-  return new StoreFull(`${store.location} has no room for the next backup: ${missing}, and ${why}`, cause.missingBytes, {
-    hint: 'the disk needs room for one more backup than the rules keep: make it larger, or let them keep fewer',
+  const missing = cause.missingBytes === undefined ? cause.message : `another ${formatBytes(cause.missingBytes)} is needed`;
+  return new StoreFull(`${store.location} does not have enough space for the next backup: ${missing}, and ${why}`, cause.missingBytes, {
+    hint: 'the disk needs space for one more backup than the retention rules keep: enlarge the disk, or keep fewer backups',
     cause,
   });
 }

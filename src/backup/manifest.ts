@@ -1,4 +1,4 @@
-/** Describes a new backup: in its manifest, and in the result of the job. */
+/** Builds the manifest of a new backup and the result of the job. */
 import type { SealedFigures } from '../archive/sealer.ts';
 import type { Backup } from '../catalog/types.ts';
 import { hex } from '../etcd/ids.ts';
@@ -28,7 +28,7 @@ export interface BackupResult extends BackupVerdict {
   readonly kubernetes?: Manifest['kubernetes'];
   /** Absent without `backup.files`. */
   readonly files?: FilesResult;
-  /** Another process took this backup while the command waited for its end. */
+  /** The other process that took this backup while the command waited for it to finish. */
   readonly takenBy?: string;
   /** `accepted`: a restore announced the new generation, or the caller accepted it. */
   readonly newGeneration?: { readonly lineage: string; readonly reason: string; readonly accepted: boolean };
@@ -36,7 +36,7 @@ export interface BackupResult extends BackupVerdict {
 
 type ProofFields = Pick<Manifest, 'proof' | 'unproved' | 'disagreement'>;
 
-/** A checked snapshot, before any store shows it. */
+/** A checked snapshot that is not yet visible in any store. */
 export interface Taken {
   readonly streamed: Streamed;
   readonly belonging: Belonging;
@@ -61,7 +61,7 @@ export function composeManifest(
   const { status } = candidate;
   const { sealed, head, examined, storageVersion } = attempt;
   const { id, cluster, startedAt, label, stores, warnings, totalMs } = facts;
-  // The alarm accuses a member, perhaps the wrong one. The data of most voters is right.
+  // A CORRUPT alarm may name the wrong member. Data that matches a majority of the voters is correct.
   const suspect = verdict.isOfMost === true ? undefined : (suspicion(candidate, attempt) ?? verdict.suspect);
   return {
     schema: MANIFEST_SCHEMA,
@@ -177,9 +177,9 @@ function proofOf({ proof, unproved, disagreement }: ProofFields): ProofFields {
   };
 }
 
-/** The file lists the alarms of all members. An alarm with id 0 may concern any of them. */
+/** The snapshot lists the alarms of all members. An alarm with member ID 0 may concern any of them. */
 function suspicion({ status, suspect }: Candidate, { head }: AttemptResult): string | undefined {
   if (suspect !== undefined) return suspect;
   const isArmed = head.alarms.some(({ type, memberId }) => type === 'CORRUPT' && (memberId === 0n || memberId === status.memberId));
-  return isArmed ? 'the CORRUPT alarm is armed in the snapshot itself' : undefined;
+  return isArmed ? 'the CORRUPT alarm is active in the snapshot itself' : undefined;
 }

@@ -1,4 +1,4 @@
-/** Gets a snapshot from a member, and tells what the member was before and after. */
+/** Receives a snapshot from a member, and records the member's status before and after the stream. */
 import type { JobContext } from '../context.ts';
 import { asError, WardenError } from '../errors.ts';
 import { MemberClient } from '../etcd/member.ts';
@@ -8,9 +8,9 @@ import { temporaryName } from '../store/temporary.ts';
 import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
 import { receiveSnapshot, type AttemptResult, type Received, type ReceiveOptions } from './attempt.ts';
 
-/** What the member tells when its stream has ended. */
+/** What the member reports after its stream has ended. */
 interface End {
-  /** Before and after the stream. */
+  /** The revision before and after the stream. */
   readonly marks: readonly [RevisionMark, RevisionMark];
   readonly clusterIdAtEnd: bigint;
 }
@@ -26,7 +26,7 @@ export interface Target extends Pick<ReceiveOptions, 'key' | 'spoolFolder' | 'st
   readonly warn: (code: string, message: string) => void;
 }
 
-/** @returns `end` never rejects. Await it before the client of the cluster is closed */
+/** @returns the snapshot, and `end`, which never rejects. Await `end` before closing the cluster client */
 export async function receiveFrom(
   { status, secondRate }: Candidate,
   target: Target,
@@ -35,7 +35,7 @@ export async function receiveFrom(
   const { name, endpoint, role, clusterId, revision } = status;
   for (const reason of secondRate) target.warn('second-rate-member', reason);
   if (status.alarms.some((alarm) => alarm.type === 'NOSPACE'))
-    target.warn('nospace-armed', 'NOSPACE is armed: the cluster accepts no writes');
+    target.warn('nospace-armed', 'the NOSPACE alarm is active: the cluster rejects writes');
   const markOf = (seen: bigint): RevisionMark => ({ time: now().toISOString(), revision: String(seen) });
   const before = markOf(revision);
   logger.info({ member: name, endpoint, role, revision: before.revision }, LOG_MESSAGES.memberChosen);
@@ -51,11 +51,11 @@ export async function receiveFrom(
       logger,
       signal,
     });
-    // Now, because a member that hashes its data for the proof would answer only afterwards.
+    // Query the status now, because a member that is computing its hash for the proof would respond only afterwards.
     const end = client
       .status(signal)
       .catch((error: unknown) => {
-        if (!signal.aborted) target.warn('member-gone', `${endpoint} did not answer after the stream: ${asError(error).message}`);
+        if (!signal.aborted) target.warn('member-gone', `${endpoint} did not respond after the stream: ${asError(error).message}`);
         return { clusterId, revision };
       })
       .then((after): End => ({ marks: [before, markOf(after.revision)], clusterIdAtEnd: after.clusterId }))
@@ -67,14 +67,14 @@ export async function receiveFrom(
   }
 }
 
-/** When every member has failed. */
+/** Builds the error for the case that every member has failed. */
 export function noSnapshot(cluster: string, failures: readonly { readonly endpoint: string; readonly error: Error }[]): WardenError {
-  const hint = 'see `etcd-warden status`; this run has stored nothing';
+  const hint = 'run `etcd-warden status`; this run stored nothing';
   const last = failures.at(-1)?.error;
-  if (last === undefined) return new WardenError('failed', `no member of ${cluster} can be asked for a snapshot`, { hint });
+  if (last === undefined) return new WardenError('failed', `no member of ${cluster} is available for a snapshot`, { hint });
   const known = last instanceof WardenError ? last : undefined;
   const sentences = failures.map(({ endpoint, error }) => `${endpoint}: ${error.message}`).join('; ');
-  return new WardenError(known?.code ?? 'failed', `no member delivered a whole snapshot: ${sentences}`, {
+  return new WardenError(known?.code ?? 'failed', `no member delivered a complete snapshot: ${sentences}`, {
     hint: known?.hint ?? hint,
     cause: last,
   });

@@ -1,6 +1,6 @@
 /**
- * Random histories of a cluster's backups, with clocks that jump and processes that are killed. Whatever
- * happens, no held backup goes, and of each history the newest content stays.
+ * Simulates random backup histories of a cluster, with clock jumps and killed processes. Whatever happens, no held
+ * backup is removed, and the newest content of each history is kept.
  */
 import { expect, test } from 'vitest';
 import { keyOfData, keyOfManifest, seedBackup } from '../../test/support/backups.ts';
@@ -28,9 +28,9 @@ const START = Date.parse('2026-06-01T00:00:00Z');
 const RULES = ['keepLast', 'keepHourly', 'keepDaily', 'keepWeekly', 'keepMonthly'] as const;
 
 /**
- * The stores as one process sees them. It may be killed at any call. Each call takes a random time, so
- * that other processes get ahead.
- * @param onRemoval called when it is about to delete a manifest
+ * Wraps the stores for one simulated process, which may be killed at any call. Each call takes a random time, so that
+ * other processes can overtake it.
+ * @param onRemoval called when the process is about to delete a manifest
  */
 function processOn(stores: readonly MemoryStore[], random: Random, onRemoval: (id: string) => void = () => {}): MemoryStore[] {
   const diesAt = random.below(3) === 0 ? random.below(60) : Infinity;
@@ -61,10 +61,10 @@ function processOn(stores: readonly MemoryStore[], random: Random, onRemoval: (i
 class World {
   readonly random: Random;
   readonly stores = [memoryStore('disk'), memoryStore('bucket')];
-  /** How far each of two machines is ahead. */
+  /** How far the clock of each of the two hosts is ahead. */
   readonly clocks = [0, 0];
   readonly story: string[] = [];
-  /** By id: the manifest, and the stores on which it is held. */
+  /** Maps a backup ID to its manifest and the stores on which it is held. */
   readonly held = new Map<string, { readonly manifest: Manifest; readonly on: readonly string[] }>();
   readonly released = new Set<string>();
   /** The newest content of each history. */
@@ -86,7 +86,7 @@ class World {
     return new Date(this.nowMs + this.clocks[this.random.below(2)]!);
   }
 
-  /** The clock of a machine also dates what it writes to its disk. */
+  /** The clock of a host also sets the modification times on its disk. */
   begin(): { readonly tool: string; readonly now: Date; readonly random: World['bytes']; readonly signal: AbortSignal } {
     const now = this.clock();
     [this.stores[0]!.now, this.stores[1]!.now] = [now, new Date(this.nowMs)];
@@ -107,7 +107,7 @@ class World {
       time: now.toISOString(),
       lineage: this.lineage,
       parent: own.at(-1)?.id,
-      // Earlier releases did not write this.
+      // Older manifests have no `follows` field.
       follows: this.random.below(3) === 0 ? undefined : earlierLineages(catalog, this.lineage),
       revision: String(this.revision),
       history: { relation: own.length === 0 ? 'first' : 'same', raftIndex: String(this.raftIndex), records: [] },
@@ -182,7 +182,7 @@ class World {
     for (const store of stores) await sweepCluster(store, { catalog, stores, graceMs: DAY_MS, now, signal });
   }
 
-  /** What should be there, and is not. */
+  /** Returns the backups that should exist but do not. */
   lost(): string[] {
     const isGone = (manifest: Manifest, on: readonly string[]): boolean =>
       this.stores.some(
@@ -197,7 +197,7 @@ class World {
 }
 
 test.each(Array.from({ length: 30 }, (_, seed) => seed))(
-  'no held backup goes, and the newest content of each history stays (seed %i)',
+  'no held backup is removed, and the newest content of each history is kept (seed %i)',
   async (seed) => {
     const world = new World(seed);
     const { random, clocks, story } = world;
@@ -213,7 +213,7 @@ test.each(Array.from({ length: 30 }, (_, seed) => seed))(
       else if (chance === 16)
         await world.sweep(world.clock(), processOn(world.stores, random)).catch(() => story.push('a sweep was killed'));
       else if (chance === 17) {
-        // The cluster is restored from an older backup, and begins a new history.
+        // The cluster is restored from an older backup, and starts a new history.
         [world.lineage, world.revision, world.raftIndex] = [newLineage(world.bytes), 1 + random.below(world.revision), 4];
         story.push(`restore: ${world.lineage}`);
       } else {

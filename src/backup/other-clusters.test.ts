@@ -32,10 +32,10 @@ describe('clusters that are not configured', () => {
     );
   };
 
-  test('are surveyed in the stores that have them', async () => {
+  test('are inventoried in the stores that contain them', async () => {
     const [disk, bucket] = [memoryStore('disk'), memoryStore('bucket')];
     seedBackup([disk], { cluster: 'prod' });
-    // Another machine took it, and calls its own disk `disk` too.
+    // Another host took this backup, and also calls its own disk `disk`.
     seedBackup([bucket], { cluster: 'former', stores: ['disk', 'bucket'] });
     const { clusters } = await look([disk, bucket], { configured: ['prod'] });
     expect(clusters.map(({ name }) => name)).toEqual(['former']);
@@ -53,7 +53,7 @@ describe('clusters that are not configured', () => {
     expect(await look([disk, bucket])).toMatchObject({ clusters: [{ name: 'former' }], failed: { disk: 'no such host' } });
   });
 
-  test('cost one list and no other request while nothing changes, whatever their number', async () => {
+  test('cost one listing and no other request while nothing changes, however many there are', async () => {
     const bucket = memoryStore('bucket');
     for (let index = 0; index < 120; index += 1) seedBackup([bucket], { cluster: `team-${index}` });
     const marksOf = ({ clusters }: OthersResult) => Object.fromEntries(clusters.map(({ name, mark }) => [name, mark]));
@@ -68,7 +68,7 @@ describe('clusters that are not configured', () => {
     expect(bucket.calls.slice(1)).toEqual(['list ', expect.stringMatching(/^get team-7\/.*json$/)]);
   });
 
-  test('that lost all backups are missed, unless a store could not be listed', async () => {
+  test('that lost all backups are still reported, unless a store could not be listed', async () => {
     const bucket = memoryStore('bucket');
     expect((await look([bucket], { known: { gone: 'x' } })).clusters).toMatchObject([
       { name: 'gone', survey: { backups: { complete: 0 } } },
@@ -77,13 +77,13 @@ describe('clusters that are not configured', () => {
     expect((await look([bucket], { known: { gone: 'x' } })).clusters).toEqual([]);
   });
 
-  test('are not expected in a store of configured ones, but in one without any backup', async () => {
+  test('are not expected in a store with configured clusters, but a store without any backup is reported as empty', async () => {
     const [disk, bucket] = [memoryStore('disk'), memoryStore('bucket')];
     seedBackup([disk], { cluster: 'prod' });
     expect(await look([disk, bucket], { configured: ['prod'] })).toMatchObject({ clusters: [], failed: {}, empty: ['bucket'] });
   });
 
-  test('do not hide an empty store with results that only this machine has', async () => {
+  test('do not hide an empty store behind check results that exist only on this host', async () => {
     const [disk, changes] = [memoryStore('disk'), memoryStore('changes')];
     const { id } = seedBackup([disk], { cluster: 'prod' });
     seedCheck([disk], { id, kind: 'drill', store: 'disk', outcome: 'ok' });
@@ -96,21 +96,21 @@ describe('clusters that are not configured', () => {
     expect(await look([disk, changes], { known })).toMatchObject({ clusters: [{ survey: { backups: { complete: 0 } } }], empty: ['disk'] });
   });
 
-  test('that have only begun their first backup are left out', async () => {
+  test('whose first backup is still in progress are omitted', async () => {
     const bucket = memoryStore('bucket');
     const manifest = seedBackup([bucket], { cluster: 'young' });
     bucket.objects.delete(keyOfManifest(manifest));
     expect((await look([bucket])).clusters).toEqual([]);
   });
 
-  test('tell how often they are backed up, when they are watched', async () => {
+  test('get a maximum age from their backup interval when they are watched', async () => {
     const bucket = memoryStore('bucket');
     let parent: string | undefined;
     for (const day of ['18', '19', '20', '21'])
       parent = seedBackup([bucket], { cluster: 'daily', time: `2026-11-${day}T02:00:00.000Z`, parent }).id;
     const watched = { ...clusterConfig(), backup: { ...clusterConfig().backup, isAgeKnown: false } };
     const { clusters } = await look([bucket], { watched });
-    // Twice a day, and the time for the backup itself.
+    // Two days, plus the time for the backup itself.
     expect(clusters[0]!.survey!.maxAgeMs).toBe(48.25 * 3_600_000);
   });
 });

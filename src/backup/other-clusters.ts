@@ -1,6 +1,7 @@
 /**
- * Surveys the clusters in the configured stores that the configuration does not name: former ones, and those of other
- * machines. One pass over each store finds all of them, and only those whose objects have changed are read again.
+ * Takes an inventory of the clusters that are in the configured stores but not in the configuration: former clusters,
+ * and clusters backed up by other hosts. One pass over each store finds all of them, and only those whose objects have
+ * changed are re-read.
  */
 import { createHash } from 'node:crypto';
 import { assembleCatalog } from '../catalog/assemble.ts';
@@ -19,18 +20,18 @@ import { surveyOf, verificationPolicy } from './survey.ts';
 import { isProgress, type OtherCluster, type OthersResult } from './found-clusters.ts';
 
 export interface OthersRequest {
-  /** They have surveys of their own. */
+  /** The configured clusters, which have their own inventories. */
   readonly configured: readonly string[];
-  /** The `mark` of each cluster that an earlier look has found. */
+  /** The `mark` of each cluster that an earlier scan found. */
   readonly known: Readonly<Record<string, string>>;
 }
 
-/** A store may be silent for so long. */
+/** How long a store may be unresponsive during the listing. */
 const QUIET_MS = 30_000;
 const TOTAL_MS = 10 * 60_000;
-/** Surveys in one answer, which the daemon gets as one message. */
+/** The daemon receives a result as a single message, so its size is limited. */
 const MOST_SURVEYS = 500;
-/** Clusters that are read at the same time, to hide the delay of a bucket. */
+/** Clusters are read concurrently to hide the latency of a bucket. */
 const AT_A_TIME = 4;
 const DAY_MS = 86_400_000;
 
@@ -65,13 +66,16 @@ export async function surveyOthers(request: OthersRequest, context: JobContext):
   }
 }
 
-/** For a caller without a limit for one answer. `isCut` then means that even the names could not be listed in time. */
+/**
+ * Scans all clusters, for callers that need no limit on the result size. `isCut` then means that even the names could
+ * not be listed in time.
+ */
 export async function surveyAll({ configured, known }: OthersRequest, context: JobContext): Promise<OthersResult> {
   const all = new Map<string, OtherCluster>();
   for (;;) {
     const marks = Object.fromEntries(Array.from(all, ([name, { mark }]) => [name, mark]));
     const { clusters, ...rest } = await surveyOthers({ configured, known: { ...known, ...marks } }, context);
-    // The survey of the look before is still right.
+    // An unchanged cluster keeps its inventory from the previous scan.
     for (const cluster of clusters) all.set(cluster.name, { ...all.get(cluster.name), ...cluster });
     if (!rest.isCut || !isProgress(clusters)) return { ...rest, clusters: [...all.values()] };
   }
@@ -102,13 +106,13 @@ export async function surveyIn(stores: readonly Store[], { configured, known }: 
         clusters.push({ name, mark });
         continue;
       }
-      progress({ step: 'read', message: `reading the list of backups of ${name}`, subject: name });
+      progress({ step: 'read', message: `listing the backups of ${name}`, subject: name });
       const options = { cache: catalogCache(config), listed };
-      // Another machine may use the same names for its own stores. So only those count that have the cluster.
+      // Another host may use the same names for its own stores, so only stores that contain the cluster count.
       const its = [...listed.keys()];
       const catalog = await ownCatalog(its, name, { config, signal: late }, options);
       await forgetResults(its, catalog);
-      // The first backup of a cluster may still be on its way.
+      // The first backup of a cluster may still be in progress.
       if (catalog.backups.length === 0 && known[name] === undefined) continue;
       surveys += 1;
       clusters.push({ name, mark, ...surveyed(catalog, its, context) });
@@ -134,9 +138,9 @@ export async function surveyIn(stores: readonly Store[], { configured, known }: 
   return { clusters, failed, empty, isCut };
 }
 
-/** Results and dismissals that only this machine has would hide that a bucket is empty, or a disk not mounted. */
+/** Check results and dismissals that exist only on this host must not hide an empty bucket or an unmounted disk. */
 function hasOnlyFacts(objects: readonly ObjectInfo[]): boolean {
-  // Recorded changes are not in the list.
+  // The listing does not include the change log.
   return objects.length > 0 && objects.every(({ key }) => ['check', 'acceptance'].includes(parseKey(key)?.type ?? ''));
 }
 
@@ -145,7 +149,7 @@ function reasonOf(error: Error): string {
   return hint === undefined ? message : `${message}; ${hint}`;
 }
 
-/** Also another one each day, because some of a survey depends on the time: for example which backups to verify. */
+/** The mark also changes daily, because parts of an inventory depend on the time, such as which backups are due for verification. */
 function markOf({ listed }: HeldCluster, now: Date): string {
   const hash = createHash('sha256').update(String(Math.floor(now.getTime() / DAY_MS)));
   for (const [store, objects] of listed) {
@@ -155,7 +159,7 @@ function markOf({ listed }: HeldCluster, now: Date): string {
   return hash.digest('base64url').slice(0, 22);
 }
 
-/** Results that only this machine has, of backups that their owner has removed. */
+/** Discards check results that exist only on this host, for backups that their owner has removed. */
 async function forgetResults(stores: readonly Store[], { leftovers }: Catalog): Promise<void> {
   for (const { store: name, key } of leftovers) await stores.find((store) => store.name === name)?.forget?.(key);
 }
@@ -174,7 +178,7 @@ function surveyed(
   return {
     survey: {
       ...survey,
-      // Only the daemon of the cluster knows which copies its retention keeps, and can ask its members.
+      // Only the cluster's own daemon knows which copies its retention keeps, and can query its members.
       stores: survey.stores.map((store) => ({ ...store, missing: 0 })),
       proof: { ...survey.proof, wanting: [] },
     },

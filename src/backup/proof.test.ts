@@ -36,8 +36,8 @@ async function verdictOn(storageVersion: string, enabled = true): Promise<Backup
   }
 }
 
-test('bad input: a backup with a newer schema is published without a proof, and no member is asked', async () => {
-  const reason = 'its proof would not be reliable: it was written by etcd 3.8, and this version knows etcd up to 3.7';
+test('a backup with a newer schema is published without a proof, and no member is queried', async () => {
+  const reason = 'its proof would not be reliable: it was written by etcd 3.8, and this version supports etcd up to 3.7';
   expect(await verdictOn('3.8.0')).toEqual({
     unproved: { code: 'newer-schema', reason },
     warnings: [{ code: 'unproved', message: `not compared with the cluster: ${reason}` }],
@@ -48,7 +48,7 @@ test('a backup with an invalid storage version is published without a proof', as
   expect(await verdictOn('latest')).toMatchObject({ unproved: { code: 'not-etcd' } });
 });
 
-test('a backup waits for the member that hashes for an earlier file, and reports its failure later', async () => {
+test('a backup waits for a member that is hashing for an earlier snapshot, and reports its failure later', async () => {
   const context = { signal: new AbortController().signal, logger: silentLogger, progress: () => {} };
   const asked = Promise.withResolvers<void>();
   const view = {
@@ -65,7 +65,7 @@ test('a backup waits for the member that hashes for an earlier file, and reports
   proof.close();
 });
 
-test('no member is asked if proofs are switched off', async () => {
+test('no member is queried if proofs are disabled', async () => {
   for (const version of ['3.7.0', '3.8.0'])
     expect(await verdictOn(version, false)).toMatchObject({ unproved: { code: 'disabled' }, warnings: [] });
 });

@@ -1,7 +1,7 @@
 /**
- * Compares a new backup with the cluster. A member computes its hash while the rest of the file is
- * checked, and the result goes into the manifest. If this fails, the backup is published with the
- * reason why it has no proof.
+ * Proves a new backup by comparing its hash with the cluster. A member computes its hash while the rest of the file is
+ * checked, and the result goes into the manifest. If the comparison fails, the backup is published with the reason why
+ * it has no proof.
  */
 import { createScratch } from '../archive/scratch.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
@@ -32,7 +32,7 @@ export interface ProofSetting {
 }
 
 export interface BackupVerdict extends Verdict {
-  /** How long a member applied no writes for the proof, and how long was predicted. */
+  /** The predicted and the measured write stall that the proof caused on a member. */
   readonly stall?: { readonly predictedMs: number; readonly longestMs?: number };
 }
 
@@ -45,7 +45,7 @@ export class BackupProof {
   readonly #setting: ProofSetting;
   readonly #stop = new AbortController();
   #asking: Promise<Asking> | undefined;
-  /** The member that gives the data. */
+  /** The member that streams the snapshot. */
   #source: string | undefined;
 
   constructor(setting: ProofSetting) {
@@ -58,19 +58,19 @@ export class BackupProof {
   }
 
   /**
-   * Asks members in the background, after those that were asked for an earlier file.
-   * @param source the member that gave the data
+   * Requests hashes from members in the background, after any requests for an earlier snapshot have finished.
+   * @param source the member that streamed the snapshot
    */
   begin(head: Head, keys: Keys, source: Pick<MemberStatus, 'name' | 'memberId' | 'balanced'>): void {
-    // Behind a load balancer, the next answer may come from another member.
+    // Behind a load balancer, the next response may come from a different member.
     this.#source = source.balanced === true ? undefined : labelOf(source);
     if (!this.#setting.cluster.proof.enabled || unprovableSchema(head) !== undefined) return;
     this.#asking = this.#ask(keys, head, this.#asking);
-    this.#asking.catch(() => {}); // `finish` handles it, unless the backup fails before
+    this.#asking.catch(() => {}); // `finish` handles the rejection, unless the backup fails first
   }
 
   async settled(): Promise<void> {
-    await this.#asking?.catch(() => {}); // as above
+    await this.#asking?.catch(() => {}); // `finish` handles the rejection
   }
 
   /** @throws only when the signal aborts */
@@ -79,7 +79,7 @@ export class BackupProof {
     const unproved = unprovableSchema(head);
     const isProvable = cluster.proof.enabled && unproved === undefined;
     const subject = 'failure' in examined || !isProvable ? undefined : this.#subject(examined, file);
-    // Here, because members still hash their data. `judge` gets the same promise.
+    // Start the local hash now, while the members are still hashing. {@link judge} reuses the same promise.
     subject?.local.hash(head.compactRevision === 0n ? -1n : head.compactRevision, context.signal).catch(() => undefined);
     const asking = await this.#asking;
     if ('failure' in examined) {
@@ -103,7 +103,7 @@ export class BackupProof {
     } catch (error) {
       context.signal.throwIfAborted();
       const { code, message } = errorDetails(error);
-      context.logger.error({ err: asError(error) }, 'the snapshot could not be compared with the cluster');
+      context.logger.error({ err: asError(error) }, 'failed to compare the snapshot with the cluster');
       return withWarning({ unproved: { code, reason: message }, warnings: [], stall });
     }
   }
@@ -113,13 +113,13 @@ export class BackupProof {
     return subjectOf(examined, file, createScratch(folder, { encrypted: cluster.encryption.recipients.length > 0 }), view, this.#source);
   }
 
-  /** Members that disagreed before stay doubted until they agree or leave the cluster. */
+  /** An earlier disagreement persists until its members agree or leave the cluster. */
   #stillDoubted({ proof, disagreement }: Verdict): Pick<Verdict, 'disagreement'> {
     const { catalog, lineage, view } = this.#setting;
     const before = proofHistory(catalog, lineage).disagreement;
     if (disagreement !== undefined || proof === undefined || before === undefined) return {};
     const present = view.members.map(({ id, name }) => ({ id: hex(id), name: name || hex(id) }));
-    // A member that was replaced has a new id, and the data of the others.
+    // A replaced member has a new ID, and got its data from the other members.
     const isReplaced = (name: string): boolean =>
       before.wrong?.some((one) => one.name === name && one.id !== undefined && !present.some(({ id }) => id === one.id)) === true;
     const members = before.members.filter(
@@ -134,11 +134,11 @@ export class BackupProof {
     const { cluster, access, context } = this.#setting;
     const earlier = (await before)?.asked ?? NOT_ASKED;
     const plan = await planNow({ ...this.#setting, keys, source: this.#source });
-    // A member that did not answer in time may still hash.
+    // A member that did not respond in time may still be hashing.
     if (earlier.ended) return { plan, asked: { ...earlier, answers: [] } };
     if (plan.kind === 'refused') return { plan, asked: NOT_ASKED };
     const members = plan.order.map(({ label }) => label);
-    context.logger.info({ members, due: [...plan.due], predictedStallMs: plan.predictedMs }, 'asking for a proof');
+    context.logger.info({ members, due: [...plan.due], predictedStallMs: plan.predictedMs }, 'requesting hashes for a proof');
     return { plan, asked: await askByPlan(plan, head.revision, { access, timeoutMs: cluster.proof.timeoutMs, context }) };
   }
 }

@@ -47,11 +47,11 @@ describe('pruning after a backup', () => {
     const { prune, lists, old, newest } = await afterBackup();
     expect(outcomes(await prune())).toEqual(['removed', 'kept', 'removed', 'kept']);
     expect(lists()).not.toContain('list prod/');
-    // Recorded changes may need backups.
+    // The change log may need backups.
     expect(lists().every((call) => call.includes(old) || call === `list prod/${newest}.` || call === 'list prod/changes/')).toBe(true);
   });
 
-  test('keeps a backup that a person has held since the listing, even if only one store has the hold', async () => {
+  test('keeps a backup that an operator has held since the listing, even if only one store has the hold', async () => {
     const { prune, stores, old } = await afterBackup();
     seedCheck([stores[1]!], { id: old, kind: 'hold', time: '2026-11-22T11:00:00.000Z' });
     const result = await prune();
@@ -66,9 +66,9 @@ describe('pruning after a backup', () => {
     expect(outcomes(await prune())).toEqual(['removed', 'kept', 'removed', 'kept']);
   });
 
-  test('removes nothing if a store does not tell its holds', async () => {
+  test('removes nothing if the holds of a store cannot be listed', async () => {
     const { prune, stores } = await afterBackup();
-    stores[1]!.fail('list', new Error('no answer'));
+    stores[1]!.fail('list', new Error('no response'));
     expect(outcomes(await prune())).toEqual(['failed', 'kept', 'failed', 'kept']);
   });
 });

@@ -1,4 +1,4 @@
-/** Removes the backups that no retention rule keeps, store by store, and then recorded changes that nothing needs. */
+/** Removes the backups that no retention rule keeps, store by store, and then the change log segments that are no longer needed. */
 import type { CatalogCache } from '../catalog/cache.ts';
 import { isPublished, type RemovalRequest } from '../catalog/guard.ts';
 import { ownCatalog } from '../catalog/load.ts';
@@ -20,7 +20,7 @@ import { pruneFilesApart } from './files/prune.ts';
 
 export interface PruneLine extends RetentionVerdict {
   readonly store: string;
-  /** `locked`: the store refuses the removal, for example because of an object lock. */
+  /** `locked`: the store rejects the removal, for example because of an object lock. */
   readonly outcome: 'kept' | 'would-remove' | 'removed' | 'locked' | 'failed';
   readonly detail?: string;
 }
@@ -32,7 +32,7 @@ export interface PruneResult {
   /** Stores that could not be listed. Their holds are unknown, so no backup was removed. */
   readonly skipped: readonly { readonly store: string; readonly message: string }[];
   readonly remarks: readonly Remark[];
-  /** Recorded changes that no moment of the window needs, one entry a store. Absent if there are none. */
+  /** Change log segments that no point in the recovery window needs, one entry per store. Absent if there are none. */
   readonly changes?: readonly ChangesLine[];
 }
 
@@ -40,8 +40,8 @@ export interface PruneOptions {
   readonly dryRun: boolean;
   readonly cache?: CatalogCache;
   /**
-   * A listing from before a backup, with that backup, instead of a new one. Since then, other
-   * processes can have added backups, which are not touched.
+   * A listing from before a backup, plus that backup, to use instead of a fresh listing. Backups that other processes
+   * have added since are not touched.
    */
   readonly catalog?: Catalog | undefined;
 }
@@ -85,7 +85,7 @@ export async function pruneCluster(
   };
 }
 
-/** @param changes if some are recorded: they need backups too */
+/** @param changes the change log, if there is one, because it needs base backups too */
 export function verdictsOn(catalog: Catalog, store: string, policy: RetentionConfig, now: Date, changes?: KeptChanges): RetentionVerdict[] {
   const nowMs = now.getTime();
   const needed = changes === undefined ? [] : neededBackups(catalog, store, changes, nowMs, { isLasting: true });
@@ -105,16 +105,16 @@ async function pruneChanges(
   const gone = await withoutBackup(new Set(found.map(({ lineage }) => lineage)), stores, catalog, signal);
   const obsolete = found.filter(({ lineage }) => !gone.has(lineage));
   if (obsolete.length === 0) return [];
-  progress({ step: 'prune', message: 'removing old changes' });
+  progress({ step: 'prune', message: 'removing old change log segments' });
   const lines = await withChangesStores(stores, catalog.cluster, context, (all) => removeSegments(obsolete, all, { signal, dryRun }));
   for (const line of lines) {
-    if (line.outcome === 'failed') logger.error({ ...line, error: line.detail }, 'old changes were not removed');
-    else if (!dryRun) logger.info({ ...line }, 'old changes removed');
+    if (line.outcome === 'failed') logger.error({ ...line, error: line.detail }, 'failed to remove old change log segments');
+    else if (!dryRun) logger.info({ ...line }, 'old change log segments removed');
   }
   return lines;
 }
 
-/** Histories whose newest verified backup was removed since the listing. Their changes may be all that is left of them. */
+/** Finds the lineages whose newest verified backup was removed since the listing. Their change log may be all that is left of them. */
 async function withoutBackup(
   lineages: ReadonlySet<string>,
   stores: readonly Store[],
@@ -155,7 +155,7 @@ async function remove(
   } catch (thrown) {
     signal.throwIfAborted();
     const error = asError(thrown);
-    logger.error({ ...fields, err: error }, 'the backup was not removed');
+    logger.error({ ...fields, err: error }, 'failed to remove the backup');
     return { ...line, outcome: 'failed', detail: error.message };
   }
 }

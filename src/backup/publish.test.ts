@@ -35,7 +35,7 @@ describe('publishing', () => {
     expect(results).toEqual([{ store: 'a', outcome: 'stored' }, failed]);
   });
 
-  test('publishes on one store while another still uploads', async () => {
+  test('publishes on one store while the upload to another is still running', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     const slow = Promise.withResolvers<UploadResult>();
     const all = publishEach([stored('a'), slow.promise], publishing([a, b]));
@@ -46,7 +46,7 @@ describe('publishing', () => {
     expect(b.objects.size).toBe(1);
   });
 
-  test('leaves a hanging store when other jobs wait, and never writes its manifest later', async () => {
+  test('abandons a hung store when other jobs are waiting, and never writes its manifest later', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     const slow = Promise.withResolvers<UploadResult>();
     const hurry = new AbortController();
@@ -75,7 +75,7 @@ describe('publishing', () => {
     expect(b.objects.size).toBe(0);
   });
 
-  test('reports a store that refuses the manifest as failed, and goes on with the others', async () => {
+  test('reports a store that rejects the manifest as failed, and continues with the others', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     b.fail('put', new WardenError('disk-full', 'no room', { hint: 'make some' }));
     const results = await publishEach([stored('a'), stored('b')], publishing([a, b]));
@@ -86,7 +86,7 @@ describe('publishing', () => {
   test.each([
     ['size', { size: 4 }],
     ['checksum', { crc32: '00000000' }],
-  ])('refuses stored data with another %s', async (_what, changes) => {
+  ])('refuses stored data with a different %s', async (_what, changes) => {
     const a = memoryStore('a');
     const [result] = await publishEach([stored('a', changes)], publishing([a]));
     expect(result).toMatchObject({ outcome: 'failed', error: { code: 'verification-failed' } });
@@ -99,15 +99,15 @@ describe('publishing', () => {
     const [result] = await publishEach([stored('a', { confirmed: 'size' })], publishing([a]));
     expect(result).toMatchObject({ outcome: 'failed', error: { message: expect.stringContaining('SHA-256') } });
     expect(a.calls).toEqual(['stream k']);
-    // The daemon takes a silent job for a stalled one.
+    // The daemon treats a job without progress as stalled.
     expect(events).toContainEqual(expect.objectContaining({ step: 'read', bytes: 5, subject: 'a' }));
   });
 });
 
-describe('a store that could not take the backup at first', () => {
+describe('a store that could not accept the backup at first', () => {
   const gone = new Error('gone');
 
-  test('gets it once it is back, as long as no other store has it', async () => {
+  test('gets the backup once it recovers, as long as no other store has it', async () => {
     const a = memoryStore('a');
     a.fail('check', gone);
     const over = new AbortController();
@@ -121,7 +121,7 @@ describe('a store that could not take the backup at first', () => {
     expect(await result).toMatchObject({ store: 'a', outcome: 'stored' });
   });
 
-  test('keeps its error when another store was faster, and is not asked any more', async () => {
+  test('keeps its error when another store was faster, and is no longer polled', async () => {
     const a = memoryStore('a');
     const over = new AbortController();
     const upload = vi.fn<() => Promise<UploadResult>>();
@@ -149,7 +149,7 @@ describe('a store that could not take the backup at first', () => {
 });
 
 describe('the stores of a backup', () => {
-  test('go on without one that cannot take the backup, and keep their order', async () => {
+  test('continue without a store that cannot accept the backup, and keep their order', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     a.fail('check', new WardenError('disk-full', 'no room'));
     const destinations = new Destinations([a, b], silentLogger);
@@ -161,7 +161,7 @@ describe('the stores of a backup', () => {
     ]);
   });
 
-  test('do not wait for a slow one, which is not asked again', async () => {
+  test('do not wait for a slow store, which is not checked again', async () => {
     const [a, b, c] = [memoryStore('a'), memoryStore('b'), memoryStore('c')];
     const destinations = new Destinations([a, b, c], silentLogger);
     const slow = new WardenError('store-slow', 'not listed');
@@ -180,7 +180,7 @@ describe('the stores of a backup', () => {
     expect(destinations.results([{ store: 'c', outcome: 'stored' }])[0]).toMatchObject({ store: 'a', error: { code: 'store-slow' } });
   });
 
-  test('include a slow one if there is no other', async () => {
+  test('include a slow store if there is no other', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     const destinations = new Destinations([a, b], silentLogger);
     const unreachable = [{ store: 'a', error: new WardenError('store-slow', 'not listed') }];
@@ -191,20 +191,20 @@ describe('the stores of a backup', () => {
     expect(destinations.ready).toEqual([a]);
   });
 
-  test('say that no store is configured, if there is none', async () => {
+  test('report that no store is configured, if there is none', async () => {
     await expect(new Destinations([], silentLogger).check(1, signal)).rejects.toMatchObject({
-      message: 'no store took the backup, because none is configured',
+      message: 'no store accepted the backup, because none is configured',
       hint: expect.stringContaining('--to') as string,
     });
   });
 
-  test('report the reasons of all, and the code of the first, if none is left', async () => {
+  test('report the errors of all stores and the code of the first, if none is left', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     a.fail('check', new WardenError('disk-full', 'no room'));
     b.fail('check', new Error('boom'));
     await expect(new Destinations([a, b], silentLogger).check(1, signal)).rejects.toMatchObject({
       code: 'disk-full',
-      message: 'no store took the backup: a: no room; b: boom',
+      message: 'no store accepted the backup: a: no room; b: boom',
     });
   });
 });

@@ -17,31 +17,31 @@ import { confirmStored } from './confirm.ts';
 
 export interface Publishing {
   readonly manifest: Manifest;
-  /** Undefined: the backup gets no signature. */
+  /** Undefined if the backup is not signed. */
   readonly signer: Signer | undefined;
   readonly key: string;
   readonly stores: readonly Store[];
   readonly logger: Logger;
   readonly signal: AbortSignal;
   readonly progress: (event: ProgressEvent) => void;
-  /** Writes what the store must have before the manifest. If this fails, the store has failed. */
+  /** Writes what the store must have before the manifest. If this fails, the backup has failed on that store. */
   readonly before?: ((store: Store) => Promise<void>) | undefined;
   /** Called once, after the first store has the backup. */
   readonly first?: (() => Promise<void>) | undefined;
-  /** The other stores have until then, in ms since 1970. If the first one is later, they still get some time. */
+  /** The deadline for the other stores, in ms since the epoch. If the first store finishes after it, they still get a grace period. */
   readonly leaveByMs?: number | undefined;
-  /** Aborted when other jobs wait. The other stores then get as much time as the first one took. */
+  /** Aborted when other jobs are waiting. The other stores then get as much time as the first store took. */
   readonly hurry?: AbortSignal | undefined;
   /** Start of the backup, as `performance.now()`. */
   readonly beganMs?: number;
 }
 
-/** The shortest time for the other stores. A working store takes its manifest much faster. */
+/** The minimum grace period for the other stores. A healthy store accepts its manifest much faster. */
 const MOMENT_MS = 5_000;
 
 /**
- * Never throws for a store. A later copy completes data without a manifest, or a sweep removes it.
- * @returns the results of the stores that were finished in time
+ * Never throws for a store failure. Data without a manifest is completed by a later copy or removed by a sweep.
+ * @returns the results of the stores that finished in time
  */
 export async function publishEach(uploads: readonly Promise<UploadResult>[], publishing: Publishing): Promise<StoreResult[]> {
   const { first, hurry, beganMs = performance.now() } = publishing;
@@ -84,7 +84,7 @@ async function publishOne(
     return result;
   } catch (thrown) {
     const error = errorDetails(thrown);
-    if (!signal.aborted) logger.error({ store: store.name, code: error.code, err: asError(thrown) }, 'the backup was not published');
+    if (!signal.aborted) logger.error({ store: store.name, code: error.code, err: asError(thrown) }, 'failed to publish the backup');
     return { store: result.store, outcome: 'failed', error };
   }
 }

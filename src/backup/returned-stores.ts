@@ -1,6 +1,6 @@
 /**
- * Gives a backup to stores that could not take it when it began, as long as no other store has it. The others may hang
- * for minutes.
+ * Uploads a backup to stores that were unavailable when it started and have recovered, as long as no other store has
+ * it. The other stores may hang for minutes.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorDetails } from '../errors.ts';
@@ -8,13 +8,13 @@ import type { Store } from '../store/types.ts';
 import type { UploadResult } from './attempt.ts';
 import { type Absent, ANSWER_MS } from './destinations.ts';
 
-/** Until the first question and between two. A backup whose other stores work is published before. */
+/** Also the delay before the first poll. If the other stores are healthy, the backup is published before then. */
 const PAUSE_MS = 5_000;
 
 /**
  * Never rejects.
- * @param over aborted when another store has the backup, or when none is left to wait for
- * @returns one result for each store: the old error if it did not come back in time
+ * @param over aborted when another store has the backup, or when no upload is left to wait for
+ * @returns one result for each store, with the original error if the store did not recover in time
  */
 export function uploadToReturned(
   absent: readonly Absent[],
@@ -34,7 +34,7 @@ export function uploadToReturned(
   });
 }
 
-/** @returns false when it was over before the end */
+/** @returns false if the signal aborted before the time elapsed */
 function pause(ms: number, over: AbortSignal): Promise<boolean> {
   return sleep(ms, true, { signal: over }).catch(() => false);
 }

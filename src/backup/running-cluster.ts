@@ -1,4 +1,4 @@
-/** Whether the running cluster continues the stored backups, before there is a new backup that tells it. */
+/** Checks whether the running cluster continues the stored backups, without taking a new backup. */
 import { announcedRestore, currentGeneration } from '../catalog/generations.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { liveDifference } from '../changes/live-records.ts';
@@ -10,14 +10,15 @@ import type { Logger } from '../telemetry/logger.ts';
 import { foreignHistory } from './generation.ts';
 
 export interface NewHistory {
-  /** Hex. */
+  /** The cluster ID in hex. */
   readonly clusterId: string;
   readonly reason: string;
 }
 
 /**
- * @returns the history that the next backup will begin; undefined if it continues the newest one, or is accepted already
- * @throws WardenError if no member answers
+ * @returns the history that the next backup will start, or undefined if the cluster continues the newest history or is
+ *   already accepted
+ * @throws WardenError if no member responds
  */
 export async function newHistoryOf(
   catalog: Catalog,

@@ -1,4 +1,4 @@
-/** The folder for the spool of a running backup, and whether its disk has enough room. */
+/** Chooses the spool directory for a running backup, and checks that its disk has enough free space. */
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { asError, WardenError } from '../errors.ts';
@@ -8,20 +8,20 @@ import { fromDisk } from '../store/local/wait.ts';
 import type { Store } from '../store/types.ts';
 
 /**
- * Prefers the temporary folder of a local store, which then publishes the spool by a hard link
+ * Prefers the temporary directory of a local store, which then publishes the spool by a hard link
  * instead of a copy.
- * @throws WardenError `refused` when the folder cannot be created
+ * @throws WardenError `refused` when the directory cannot be created
  */
 export async function spoolFolder(stores: readonly Store[], stateDir: string): Promise<string> {
   const local = stores.find((store) => store.spoolFolder !== undefined)?.spoolFolder;
   const folder = local ?? join(stateDir, 'spool');
   try {
-    // Only the store may create its root: if that is missing, its disk may not be mounted.
+    // Only the store may create its root directory, because a missing root can mean that its disk is not mounted.
     await fromDisk(folder, () => (local === undefined ? makeOwnedFolder(folder) : mkdir(folder, { mode: 0o700 }).catch(unlessPresent)));
   } catch (error) {
     if (error instanceof WardenError) throw error;
-    throw new WardenError('refused', `cannot create the spool folder ${folder}: ${asError(error).message}`, {
-      hint: 'choose a writable folder with stateDir, --state-dir or ETCD_WARDEN_STATE_DIR',
+    throw new WardenError('refused', `cannot create the spool directory ${folder}: ${asError(error).message}`, {
+      hint: 'choose a writable directory with stateDir, --state-dir or ETCD_WARDEN_STATE_DIR',
       cause: error,
     });
   }
@@ -32,29 +32,28 @@ function unlessPresent(error: unknown): void {
   if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
 }
 
-/** @throws WardenError `disk-full`, or `disk-failed` when the folder is gone */
+/** @throws WardenError `disk-full`, or `disk-failed` when the directory is gone */
 export async function checkSpool(folder: string, bytes: number): Promise<void> {
   const free = await fromDisk(folder, () => roomIn(folder)).catch((error: unknown) => {
-    throw new WardenError('disk-failed', `cannot use the spool folder ${folder}: ${asError(error).message}`, {
-      hint: 'check whether the folder was removed or its disk unmounted',
+    throw new WardenError('disk-failed', `cannot use the spool directory ${folder}: ${asError(error).message}`, {
+      hint: 'check whether the directory was removed or its disk unmounted',
       cause: error,
     });
   });
   if (free === undefined || free >= bytes) return;
-  throw new WardenError('disk-full', `the spool folder ${folder} has ${free} bytes free, but the backup needs about ${bytes}`, {
-    hint: 'free some space, or put the spool on a larger disk with stateDir or a local store',
+  throw new WardenError('disk-full', `the spool directory ${folder} has ${free} bytes free, but the backup needs about ${bytes}`, {
+    hint: 'free up space, or put the spool on a larger disk with stateDir or a local store',
   });
 }
 
-/** For the seek table, age's overhead, the manifest and the file system. */
+/** Covers the seek table, age's overhead, the manifest and file system overhead. */
 const MARGIN_BYTES = 4 * 2 ** 20;
 /** The data may compress less well than last time. */
 const RATIO_SLACK = 1.25;
 
 /**
- * Estimates the stored size of a backup. Databases of one cluster compress alike. Without an
- * earlier backup, the full size counts: a refusal before the backup is better than a full disk
- * during it.
+ * Estimates the stored size of a backup. Snapshots of one cluster compress similarly. Without an earlier backup, the
+ * full size is assumed, because refusing the backup is better than filling the disk during it.
  * @param last the newest earlier backup
  */
 export function neededBytes(

@@ -30,8 +30,8 @@ async function survey(stores: readonly MemoryStore[], policy = keepAll): Promise
   );
 }
 
-describe('the survey', () => {
-  test('counts a backup as complete although its store has another name in this configuration', async () => {
+describe('the inventory', () => {
+  test('counts a backup as complete although its store has a different name in this configuration', async () => {
     const { id } = seedBackup([memoryStore('local')], { stores: ['local'] });
     const disk = memoryStore('disk');
     expect(seedBackup([disk], { stores: ['local'] }).id).toBe(id);
@@ -52,7 +52,7 @@ describe('the survey', () => {
     });
     seedCheck([local], { id: wanting.id, kind: 'verify', level: 'proved', outcome: 'ok', proof });
     expect((await survey([local])).proof).toMatchObject({ newestProvedMs: Date.parse('2026-11-22T10:00:00.000Z'), wanting: [] });
-    // A proof does not help when the bytes are damaged since.
+    // A proof no longer counts once the stored bytes are damaged.
     seedCheck([local], { id: wanting.id, kind: 'verify', level: 'stored', outcome: 'failed', time: '2026-11-23T10:00:00.000Z' });
     expect((await survey([local])).proof).toMatchObject({ newestProvedMs: Date.parse('2026-11-22T08:00:00.000Z') });
   });
@@ -96,7 +96,7 @@ describe('the survey', () => {
     expect(await survey([a])).toMatchObject({ newestComplete: undefined, stores: [{ newestVerifiedMs: undefined }] });
   });
 
-  test('counts backups and bytes in each store, and tells how far back and since when there are backups', async () => {
+  test('counts backups and bytes in each store, and reports the oldest backup and the start of unbroken coverage', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     const times = ['04:00', '08:00', '09:00', '10:00'].map((time) => `2026-11-22T${time}:00.000Z`);
     for (const time of times) seedBackup([a, b], { time });
@@ -116,11 +116,11 @@ describe('the survey', () => {
   test('reports a store that cannot be listed, and no missing copies there', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     seedBackup([a, b]);
-    b.fail('list', new WardenError('timeout', 'no answer'));
-    expect((await survey([a, b])).stores[1]).toMatchObject({ missing: 0, error: { code: 'timeout', message: 'no answer' } });
+    b.fail('list', new WardenError('timeout', 'no response'));
+    expect((await survey([a, b])).stores[1]).toMatchObject({ missing: 0, error: { code: 'timeout', message: 'no response' } });
   });
 
-  test('reports a generation that a person must accept', async () => {
+  test('reports a generation that an operator must accept', async () => {
     const a = memoryStore('a');
     seedBackup([a], { time: '2026-11-22T09:00:00.000Z' });
     seedBackup([a], { time: '2026-11-22T10:00:00.000Z', lineage: LINEAGE_TWO, clusterId: 'abc', clusterIdAtEnd: 'abc' });

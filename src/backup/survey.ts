@@ -1,4 +1,4 @@
-/** Reads what the daemon must know about the backups, as a job: the daemon itself opens no store. */
+/** Takes the inventory of a cluster's backups for the daemon. Runs as a job, because the daemon itself opens no store. */
 import { owedTo } from './copy.ts';
 import { currentGeneration } from '../catalog/generations.ts';
 import { unsignedBackups } from '../catalog/find.ts';
@@ -18,22 +18,22 @@ import { proofHistory, provable } from '../verify/proof/history.ts';
 import { surveyVerification, type VerificationPolicy, type VerificationSurvey } from '../verify/verification-plan.ts';
 import { timelineOf, type SurveyedDay } from './timeline.ts';
 
-/** Times are ms since 1970. */
+/** Times are in ms since the epoch. */
 export interface SurveyResult {
-  /** From this age on, the newest backup is too old. Undefined for a cluster that is not configured. */
+  /** The age at which the newest backup becomes too old. Undefined for a cluster that is not configured. */
   readonly maxAgeMs?: number;
   readonly backups: { readonly complete: number; readonly partial: number; readonly damaged: number };
-  /** The newest backup that is not damaged. It serves the slots before it. */
+  /** The newest backup that is not damaged. It covers the schedule slots before it. */
   readonly newest: SurveyedBackup | undefined;
-  /** The newest backup that all its stores hold, verified. */
+  /** The newest backup that is verified on all of its stores. */
   readonly newestComplete: SurveyedBackup | undefined;
-  /** Id of the newest backup that stored an encryption configuration with all keys that its data needed. */
+  /** The ID of the newest backup that stored an encryption configuration with all keys that its data needed. */
   readonly readable?: string | undefined;
-  /** Ids of backups whose time contradicts the content of others. */
+  /** The IDs of backups whose time contradicts the content of other backups. */
   readonly doubted?: readonly string[];
   /** The oldest verified backup: how far back a restore can go. */
   readonly oldestMs: number | undefined;
-  /** Since then, no backup was older than `maxAge` before the next one came. Retention may have removed older ones. */
+  /** The start of the period in which no gap between backups exceeded `maxAge`. Retention may have removed older backups. */
   readonly unbrokenMs: number | undefined;
   /** The last 90 days, oldest first. */
   readonly days: readonly SurveyedDay[];
@@ -41,11 +41,11 @@ export interface SurveyResult {
   readonly verification: VerificationSurvey;
   /** One entry for each store. */
   readonly drills: readonly DrillSurvey[];
-  /** The moments that can be restored. Absent if no changes are recorded. */
+  /** The point-in-time recovery window. Absent without a change log. */
   readonly window?: RecoveryWindowJson;
-  /** The newest generation, if a person must still accept it. */
+  /** The newest generation, if an operator must still accept it. */
   readonly unaccepted: { readonly lineage: string; readonly clusterId: string } | undefined;
-  /** Ids of backups that do not count, because no trusted key has signed them. Absent if there are none. */
+  /** The IDs of backups that do not count, because no trusted key has signed them. Absent if there are none. */
   readonly unsigned?: readonly string[];
   readonly proof: {
     readonly newestProvedMs: number | undefined;
@@ -59,7 +59,7 @@ export interface SurveyResult {
 export interface SurveyedStore {
   readonly store: string;
   readonly newestVerifiedMs: number | undefined;
-  /** Backups whose data is there, and their stored size. */
+  /** The number of backups whose data is present, and their stored size. */
   readonly backups?: number;
   readonly bytes?: number;
   /** Number of backups that the store should hold but does not. */
@@ -78,7 +78,7 @@ export interface SurveyedBackup {
   readonly kubernetes?: KubernetesNeeds | undefined;
 }
 
-/** @param patienceMs after one store has answered, wait this long for the others; without it, for all */
+/** @param patienceMs how long to wait for the other stores once one has responded; if undefined, waits for all stores */
 export async function surveyStores(
   stores: readonly Store[],
   cluster: ClusterConfig,
@@ -110,7 +110,7 @@ interface SurveyOptions {
   /** Undefined without a schedule. */
   readonly verification?: VerificationPolicy | undefined;
   readonly now: Date;
-  /** Undefined if none are recorded. */
+  /** Undefined without a change log. */
   readonly changes?: Pick<ClusterChanges, 'segments'> | undefined;
 }
 
@@ -128,7 +128,7 @@ export function surveyOf(
     (backup) =>
       backup.state === 'complete' &&
       backup.copies.some(({ verified }) => verified) &&
-      // A store may have another name in this configuration.
+      // A store may have a different name in this configuration.
       backup.manifest.stores.every((name) => backup.unasked.includes(name) || isVerified(backup, name)),
   );
   const generation = currentGeneration(generations);
@@ -142,7 +142,7 @@ export function surveyOf(
     newestComplete: newestComplete && surveyed(newestComplete),
     readable: newestReadable(own),
     doubted: backups.filter(({ doubt }) => doubt !== undefined).map(({ id }) => id),
-    // As `status` counts: an imported backup can be restored too.
+    // Imported backups count here, as in `status`, because they can be restored too.
     oldestMs: backups.find(
       ({ suspect, copies, undated }) => suspect === undefined && undated !== true && copies.some(({ verified }) => verified),
     )?.asOfMs,

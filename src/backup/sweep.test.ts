@@ -13,7 +13,10 @@ let folder: string;
 beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'sweep-'))));
 afterEach(() => rmSync(folder, { recursive: true }));
 
-/** Three daily backups, of which two have lost their manifests. Only the first was ever verified. @returns which data is left */
+/**
+ * Sweeps three daily backups, two of which have lost their manifests. Only the first was ever verified.
+ * @returns for each of the two, whether its data remains
+ */
 async function left(rules: Partial<RetentionConfig>): Promise<boolean[]> {
   const store = memoryStore('local');
   const [verified, unfinished] = ['20', '21', '22'].map((day) => seedBackup([store], { time: `2026-11-${day}T10:00:00.000Z` }));
@@ -31,7 +34,7 @@ async function left(rules: Partial<RetentionConfig>): Promise<boolean[]> {
 }
 
 describe('data whose manifest was deleted by mistake', () => {
-  test('stays as long as the rules would keep the backup, unlike that of an unfinished one', async () => {
+  test('is kept as long as retention would keep the backup, unlike the data of an unfinished backup', async () => {
     expect(await left({})).toEqual([true, false]);
     expect(await left({ keepDaily: 7 })).toEqual([true, false]);
     expect(await left({ keepDaily: 1 })).toEqual([false, false]);

@@ -1,4 +1,4 @@
-/** Removes what crashed runs left, once it is so old that its process cannot be alive. */
+/** Removes the leftovers of crashed runs once they are so old that their process cannot still be running. */
 import { join } from 'node:path';
 import { catalogCache, ownCatalog } from '../catalog/load.ts';
 import { settingsOf } from '../catalog/signing.ts';
@@ -27,7 +27,7 @@ export async function sweepStores(stores: readonly Store[], cluster: string, con
   return sweepListed(stores, await ownCatalog(stores, cluster, context, { cache: catalogCache(config) }), context);
 }
 
-/** Sweeps the stores, the spool folder in the state folder, and the folder of drills. */
+/** Sweeps the stores, the spool directory in the state directory, and the drill directory. */
 export async function sweepListed(
   stores: readonly Store[],
   catalog: Catalog,
@@ -40,20 +40,20 @@ export async function sweepListed(
   const failed: SweepResult['failed'][number][] = [];
   for (const store of stores) {
     const unreachable = catalog.unreachable.find((entry) => entry.store === store.name);
-    // A second call to an unreachable store could take minutes, and the backup waits.
+    // A second call to an unreachable store could take minutes, and the backup is waiting.
     if (unreachable !== undefined) failed.push({ store: store.name, message: unreachable.error.message });
     else {
       try {
         const isWanted = rules && wantedByRules(catalog, [store.name], rules, now.getTime());
         const swept = await sweepCluster(store, { catalog, stores, graceMs, now, signal, isWanted });
-        for (const id of swept.restored) logger.info({ store: store.name, id }, 'listed a held backup again, whose removal was stopped');
+        for (const id of swept.restored) logger.info({ store: store.name, id }, 'republished a held backup whose removal was interrupted');
         removed.push(...swept.removed.map((name) => ({ store: store.name, what: 'object' as const, name })));
         removed.push(...swept.store.removed.map((leftover) => ({ store: store.name, ...leftover })));
       } catch (thrown) {
         signal.throwIfAborted();
         const error = asError(thrown);
         failed.push({ store: store.name, message: error.message });
-        logger.warn({ store: store.name, err: error }, 'the store was not swept');
+        logger.warn({ store: store.name, err: error }, 'failed to sweep the store');
       }
     }
   }

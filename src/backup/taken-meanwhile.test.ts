@@ -25,13 +25,13 @@ function serves(
   return servesToo({ parent, accepts }, view, cluster, label);
 }
 
-test('the backup of another process serves too, if it has all that the members had before', () => {
+test('the backup of another process is reused if it has all the data that the members had when the command started', () => {
   expect(serves({})).toBe(true);
   expect(serves({ revision: '99' })).toBe(false);
   expect(serves({}, { view: sightOf([seen(1n), seen(2n, { is: 'down' })]) })).toBe(false);
 });
 
-test('it does not serve if the label, a store, files or the encryption would be missing', () => {
+test('a backup is not reused if the label, a store, the files or the encryption would be missing', () => {
   expect(serves({}, { label: 'before-upgrade' })).toBe(false);
   expect(serves({ label: 'before-upgrade' }, { label: 'before-upgrade' })).toBe(true);
   expect(serves({}, { stores: ['disk', 's3'] })).toBe(false);
@@ -39,6 +39,6 @@ test('it does not serve if the label, a store, files or the encryption would be 
   expect(serves({ stored: { ...sampleManifest().stored, encryption: 'age' } })).toBe(false);
 });
 
-test('it does not serve if a person accepts another cluster with this command, because only an own backup records that', () => {
+test('a backup is not reused if the command accepts a different cluster, because only its own backup records that', () => {
   expect(serves({}, { accepts: 'backup --accept-cluster' })).toBe(false);
 });

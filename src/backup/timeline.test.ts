@@ -6,7 +6,7 @@ import { timelineOf } from './timeline.ts';
 
 const signal = new AbortController().signal;
 
-test('the timeline counts backups and proofs of each day, and has the worst drill', async () => {
+test('the timeline counts the backups and proofs of each day, and shows the worst drill', async () => {
   const [a, b] = [memoryStore('a'), memoryStore('b')];
   const proof = { revision: '41', compactRevision: '12', hash: 7, members: ['m2'] };
   seedBackup([a, b], { time: '2026-07-01T08:00:00.000Z' });
@@ -23,7 +23,7 @@ test('the timeline counts backups and proofs of each day, and has the worst dril
     { startMs: Date.parse('2026-11-21'), backups: 0, faulty: 0, proved: 0, drill: 'ok' },
     { startMs: Date.parse('2026-11-22'), backups: 1, faulty: 0, proved: 0, drill: 'failed' },
   ]);
-  // Every copy is damaged since, so the proof counts no longer.
+  // Every copy has since been damaged, so the proof no longer counts.
   const damaged = { id: first.id, kind: 'verify', level: 'stored', outcome: 'failed', time: '2026-11-22T05:00:00.000Z' } as const;
   for (const store of [a, b]) seedCheck([store], { ...damaged, store: store.name });
   const [day] = timelineOf((await readCatalog([a, b], 'prod', { signal })).backups, Date.parse('2026-11-22T12:00:00.000Z'));

@@ -1,12 +1,12 @@
-/** What happened to the backups of a cluster in the last 90 days, for the status page. */
+/** Summarizes the backups and drills of a cluster over the last 90 days, for the status page. */
 import { isImported, isProved, type Backup } from '../catalog/types.ts';
 
-/** One day in UTC. Days without any backup and drill are missing. */
+/** One day in UTC. Days without a backup or drill are omitted. */
 export interface SurveyedDay {
-  /** Ms since 1970. */
+  /** In ms since the epoch. */
   readonly startMs: number;
   readonly backups: number;
-  /** Some of them are partial or damaged. */
+  /** The number of backups that are partial or damaged. */
   readonly faulty: number;
   readonly proved: number;
   /** The worst drill of the day. */
@@ -20,11 +20,11 @@ export function startOfDay(ms: number): number {
   return Math.floor(ms / DAY_MS) * DAY_MS;
 }
 
-/** Oldest first. Retention removes old backups, so the first weeks have fewer. */
+/** Returns the days oldest first. Retention removes old backups, so the first weeks have fewer. */
 export function timelineOf(backups: readonly Backup[], nowMs: number): SurveyedDay[] {
   const firstMs = startOfDay(nowMs) - (TIMELINE_DAYS - 1) * DAY_MS;
   const isShown = (ms: number): boolean => ms >= firstMs && ms <= nowMs;
-  // The backups of other tools were not taken here.
+  // Imported backups were taken by other tools.
   const own = backups.filter((backup) => !isImported(backup));
   const byDay = Map.groupBy(
     own.filter(({ timeMs }) => isShown(timeMs)),

@@ -13,7 +13,7 @@ import { sweepListed } from './sweep.ts';
 export interface BackupAndPruning {
   readonly result: BackupResult;
   readonly prune?: PruneResult | Error;
-  /** From this age on, the newest backup is too old. */
+  /** The age at which the newest backup becomes too old. */
   readonly maxAgeMs: number;
 }
 
@@ -36,10 +36,10 @@ export async function backUpTo(
   const { config, logger, signal } = context;
   const { name, retention, backup } = clusterOf(config, request.cluster);
   const { result: taken, catalog } = await takeBackup({ ...request, makeRoom: prune }, stores, context, async (listed) => {
-    // The backup may need the space of the leftovers.
+    // The backup may need the space that the leftovers occupy.
     await sweepListed(stores, listed, context).catch((error: unknown) => {
       signal.throwIfAborted();
-      logger.warn({ err: asError(error) }, 'leftovers of earlier runs were not removed');
+      logger.warn({ err: asError(error) }, 'failed to remove leftovers of earlier runs');
     });
   });
   const own = catalog?.backups ?? [];
@@ -55,7 +55,7 @@ export async function backUpTo(
   }
 }
 
-/** Only one backup has this warning, because afterwards the new gaps are the usual ones. */
+/** Only one backup gets this warning, because afterwards the new interval counts as the usual one. */
 function rhythmWarnings(backups: readonly Backup[], maxAgeMs: number): BackupResult['warnings'] {
   const slower = slowerRhythm(backups);
   if (slower === undefined) return [];
@@ -63,7 +63,7 @@ function rhythmWarnings(backups: readonly Backup[], maxAgeMs: number): BackupRes
   return [
     {
       code: 'backups-rarer',
-      message: `backups came every ${before}, and now every ${now}: alerts wait until the newest one is ${limit} old; set --max-age for another limit`,
+      message: `backups ran every ${before}, and now run every ${now}: alerts do not fire until the newest backup is ${limit} old; set --max-age for a different limit`,
     },
   ];
 }

@@ -6,8 +6,9 @@ import { timeOfId } from '../format/ids.ts';
 import { wouldKeep } from '../retention/apply.ts';
 
 /**
- * The function tells whether the rules would keep a backup of this time on one of the stores. Its manifest may have been
- * deleted by mistake, or be on a disk that was replaced: then what is left of it must not go sooner than the backup itself.
+ * Returns a predicate for whether retention would keep a backup with the time of a given ID on any of the stores. The
+ * backup's manifest may have been deleted by mistake, or be on a disk that was replaced. Its remaining objects must
+ * then not be removed earlier than the backup itself would be.
  */
 export function wantedByRules(
   catalog: Catalog,

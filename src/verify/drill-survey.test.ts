@@ -7,7 +7,7 @@ import { protectionOf } from '../cli/status/protection.ts';
 
 const at = (hour: number): string => `2026-11-22T${String(hour).padStart(2, '0')}:00:00.000Z`;
 
-test('the survey has the last drill of each store, the last successful one and the last failed one', async () => {
+test('the summary has the last drill of each store, the last successful drill and the last failed drill', async () => {
   const stores = [memoryStore('a'), memoryStore('b')];
   const [older, newer] = [seedBackup(stores, { time: at(8) }), seedBackup(stores, { time: at(9) })];
   const drill = { level: 'started', recoveryMs: 1500, revision: '7', keyCount: 3, sampled: 2, etcd: '3.6.16' } as const;
@@ -39,7 +39,7 @@ test('the survey has the last drill of each store, the last successful one and t
   ]);
 });
 
-test('a drill is not overdue if the data of the store must be thawed first', async () => {
+test('a drill is not overdue if the data must first be restored from the archive tier', async () => {
   const stores = [memoryStore('a')];
   const { id } = seedBackup(stores, { time: at(8) });
   const overdue = async (): Promise<number | undefined> =>

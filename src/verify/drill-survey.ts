@@ -19,7 +19,7 @@ export type SurveyedDrill = { readonly [Name in keyof DrillFigures]?: DrillFigur
   readonly code?: string | undefined;
 };
 
-/** When a backup is removed, the records of its drills go too. The daemon remembers them. */
+/** Removing a backup also removes the records of its drills, so the daemon keeps them in its own state. */
 export function drillsOn({ backups }: Catalog, store: string): DrillSurvey {
   const held = backups.filter((backup) => !isImported(backup) && backup.copies.some((copy) => copy.store === store));
   const drills = backups
@@ -38,7 +38,10 @@ function surveyedDrill({ id, time, outcome = 'inconclusive', reason, code, drill
   return { atMs: Date.parse(time), id, outcome, reason, code, ...drill };
 }
 
-/** The data must be thawed before it can be read, as the owner of the store has chosen. */
+/**
+ * Whether the data is in an archive tier and must be restored before it can be read. The owner of the store chose this,
+ * so it is not a failure.
+ */
 export function isByDesign({ code }: { readonly code?: string | undefined }): boolean {
   return code === 'object-frozen';
 }
@@ -50,7 +53,7 @@ export function failedDrill({ failed, sound }: DrillSurvey): SurveyedDrill | und
 
 /**
  * The time since the last successful drill of a store, if it is longer than allowed. Before the
- * first success it counts from the first backup, so that a new installation has time for its first
+ * first success the time counts from the first backup, so that a new installation has time for its first
  * drill.
  */
 export function overdueMs({ firstMs, last, sound }: DrillSurvey, maxAgeMs: number, nowMs: number): number | undefined {

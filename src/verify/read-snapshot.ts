@@ -1,4 +1,4 @@
-/** Reads a plain snapshot once, from beginning to end, and checks its length and trailer. */
+/** Reads a plain snapshot once, sequentially, and checks its length and trailer. */
 import { createHash } from 'node:crypto';
 import { TRAILER_LENGTH } from '../archive/intake.ts';
 import { createSweeper } from '../archive/free-memory.ts';
@@ -8,7 +8,7 @@ import type { RandomAccess } from '../boltdb/random-access.ts';
 import { WardenError } from '../errors.ts';
 import type { JobContext } from '../context.ts';
 
-/** The size of a database is a multiple of this. etcd's tools detect a trailer like this too. */
+/** The size of a database is a multiple of this. etcd's tools detect a trailer the same way. */
 const SMALLEST_PAGE = 512;
 
 const STEP = 2 ** 20;
@@ -21,7 +21,7 @@ export interface PlainFile extends RandomAccess {
 export interface PlainSnapshot {
   readonly databaseBytes: number;
   readonly databaseSha256: Buffer;
-  /** The file ends with this hash. A copy of member/snap/db does not, nor a file whose hash is skipped because it is wrong. */
+  /** Whether the file ends with this hash. False for a copy of member/snap/db, and for a file whose wrong hash was skipped. */
   readonly trailer: boolean;
 }
 
@@ -31,8 +31,8 @@ export function databaseOf(file: RandomAccess, { databaseBytes }: Pick<PlainSnap
 }
 
 /**
- * @param take gets the bytes of the database in order. A block is valid only until `take` resolves.
- * @param options.skipHashCheck as in etcdutl: what follows the database may be anything
+ * @param take receives the bytes of the database in order. A block is valid only until `take` resolves.
+ * @param options.skipHashCheck as in etcdutl: ignore whatever follows the database
  * @throws WardenError `not-bolt`, `bolt-damaged`, `snapshot-wrong-length`,
  *   `snapshot-hash-mismatch`, or the error of `take`
  */
@@ -63,7 +63,7 @@ export async function readSnapshot(
     if (skipHashCheck) return { databaseBytes: length, databaseSha256, trailer: false };
     throw new WardenError(
       'snapshot-hash-mismatch',
-      `the database in ${name} has the SHA-256 ${databaseSha256.toString('hex')}, but its trailer says ${written.toString('hex')}`,
+      `the database in ${name} has the SHA-256 ${databaseSha256.toString('hex')}, but its trailer records ${written.toString('hex')}`,
       { hint: 'the file was damaged after it was written; use another copy. `restore --skip-hash-check` ignores this hash' },
     );
   }
@@ -71,9 +71,9 @@ export async function readSnapshot(
 }
 
 /**
- * @param length of the database
- * @throws WardenError `snapshot-wrong-length` for a length that no etcd tool writes: the file was
- *   cut, or data was added
+ * @param length the length of the database
+ * @throws WardenError `snapshot-wrong-length` for a length that no etcd tool writes: the file was truncated, or data
+ *   was appended
  */
 export function hasTrailer(size: number, length: number, name: string): boolean {
   if (size === length + TRAILER_LENGTH) return true;
@@ -81,6 +81,6 @@ export function hasTrailer(size: number, length: number, name: string): boolean 
   throw new WardenError(
     'snapshot-wrong-length',
     `${name} has ${size} bytes; a snapshot of its database has ${length + TRAILER_LENGTH}, and a copy of member/snap/db is a multiple of ${SMALLEST_PAGE}`,
-    { hint: 'the file was cut, or data was added to it; use another copy. `restore --skip-hash-check` ignores added data' },
+    { hint: 'the file was truncated, or data was appended to it; use another copy. `restore --skip-hash-check` ignores appended data' },
   );
 }

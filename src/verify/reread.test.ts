@@ -56,24 +56,24 @@ describe('proving a stored backup again', () => {
     expect(await verify()).not.toHaveProperty('reason');
   });
 
-  test('reports both hashes if a member answered another one', async () => {
+  test('reports both hashes if a member reported a different one', async () => {
     const proof = { ...snapshot.fields.proof!, hash: 1 };
     const line = await verify({ fields: { proof } });
     expect(line).toMatchObject({ level: 'proved', outcome: 'failed', code: 'verification-failed' });
-    expect(line.reason).toMatch(new RegExp(`HashKV of prod/.* is ${snapshot.fields.proof!.hash}, but m2 answered 1$`));
+    expect(line.reason).toMatch(new RegExp(`HashKV of prod/.* is ${snapshot.fields.proof!.hash}, but m2 reported 1$`));
   });
 
-  test('reaches the level content without the answer of a member, and says why', async () => {
+  test('reaches only the content level without a hash from a member, and reports why', async () => {
     const unproved = { code: 'permission-denied', reason: 'the user lacks the role root' };
     expect(await verify({ fields: { proof: undefined, unproved } })).toMatchObject({
       level: 'content',
       outcome: 'ok',
       code: 'unproved',
-      reason: expect.stringMatching(/^structure and records are sound, but .*: the user lacks the role root$/),
+      reason: expect.stringMatching(/^structure and records are intact, but .*: the user lacks the role root$/),
     });
   });
 
-  test('bad input: never proves a file with a newer schema', async () => {
+  test('never proves a file with a newer schema', async () => {
     const of = await sealedSnapshot({ storageVersion: '3.8.0' });
     const proof = { ...of.fields.proof!, hash: 1 };
     expect(await verify({ of, fields: { proof } })).toMatchObject({
@@ -85,7 +85,7 @@ describe('proving a stored backup again', () => {
     expect(await verify({ of: await sealedSnapshot({ storageVersion: '3.7.0' }) })).toMatchObject({ level: 'proved', outcome: 'ok' });
   });
 
-  test('uses an answer from after the backup too', async () => {
+  test('also uses a proof that was recorded after the backup', async () => {
     const store = memoryStore('local');
     const { id } = seedSnapshot([store], snapshot, { proof: undefined });
     const check = { id, kind: 'verify', level: 'proved', outcome: 'ok' } as const;
@@ -95,7 +95,7 @@ describe('proving a stored backup again', () => {
     expect(await verify({ store, fields: { proof: undefined } })).toMatchObject({ level: 'proved', outcome: 'ok' });
   });
 
-  test('does not compare an answer for another revision, and the copy stays valid', async () => {
+  test('does not compare a hash for a different revision, and the copy stays valid', async () => {
     const proof = { ...snapshot.fields.proof!, revision: '1' };
     expect(await verify({ fields: { proof } })).toMatchObject({
       level: 'content',
@@ -106,8 +106,8 @@ describe('proving a stored backup again', () => {
   });
 
   test.each<[string, ManifestFields, RegExp]>([
-    ['another revision', { revision: '999', proof: undefined }, /has revision \d+, but its manifest says 999$/],
-    ['another number of keys', { keyCount: 999 }, /has \d+ keys, but its manifest says 999$/],
+    ['a different revision', { revision: '999', proof: undefined }, /has revision \d+, but its manifest records 999$/],
+    ['a different number of keys', { keyCount: 999 }, /has \d+ keys, but its manifest records 999$/],
   ])('reports a manifest with %s', async (_what, fields, reason) => {
     expect(await verify({ fields })).toMatchObject({
       outcome: 'failed',
@@ -116,7 +116,7 @@ describe('proving a stored backup again', () => {
     });
   });
 
-  test('fault 9: finds a damaged page with its bucket, although every SHA-256 matches', async () => {
+  test('detects a damaged page, although every SHA-256 matches', async () => {
     const of = await sealedSnapshot({ damage: (database) => void database.writeUInt32LE(0xffffff, 3 * 1024 + 16 + 8) });
     for (const level of ['stored', 'content'] as const) expect(await verify({ of, level })).toMatchObject({ outcome: 'ok', level });
     expect(await verify({ of })).toMatchObject({
@@ -127,7 +127,7 @@ describe('proving a stored backup again', () => {
     });
   });
 
-  test('fault 9: finds every changed bit of a record, although every SHA-256 matches', async () => {
+  test('detects any flipped bit in a record, although every SHA-256 matches', async () => {
     const random = seeded(5);
     const { key, value } = snapshot.history.records.findLast((record) => record.value.length > 20)!;
     for (let round = 0; round < 12; round += 1) {
@@ -142,7 +142,7 @@ describe('proving a stored backup again', () => {
   });
 });
 
-describe('fault 36: a changed object', () => {
+describe('a modified object', () => {
   const frameHeader = 3;
   const last = snapshot.stored.length - 1;
   const flip =
@@ -152,14 +152,14 @@ describe('fault 36: a changed object', () => {
     };
 
   test.each<[string, (body: Buffer) => Buffer | void]>([
-    ['truncated by one byte', (body) => body.subarray(0, -1)],
-    ['truncated to a half', (body) => body.subarray(0, body.length / 2)],
-    ['truncated to nothing', (body) => body.subarray(0, 0)],
-    ['with bytes after its end', (body) => Buffer.concat([body, Buffer.from('more')])],
-    ['flipped in the header of a frame', flip(frameHeader)],
-    ['flipped in the middle of a frame', flip(200)],
-    ['flipped in the seek table', flip(last - 12)],
-    ['flipped in the footer', flip(last)],
+    ['is detected if it is truncated by one byte', (body) => body.subarray(0, -1)],
+    ['is detected if it is truncated to half its size', (body) => body.subarray(0, body.length / 2)],
+    ['is detected if it is truncated to zero bytes', (body) => body.subarray(0, 0)],
+    ['is detected if bytes are appended', (body) => Buffer.concat([body, Buffer.from('more')])],
+    ['is detected if a bit is flipped in a frame header', flip(frameHeader)],
+    ['is detected if a bit is flipped in the middle of a frame', flip(200)],
+    ['is detected if a bit is flipped in the seek table', flip(last - 12)],
+    ['is detected if a bit is flipped in the footer', flip(last)],
   ])('%s', async (_how, damage) => {
     for (const level of ['stored', 'content', 'proved'] as const) {
       const line = await verify({ damage, level });
@@ -168,12 +168,12 @@ describe('fault 36: a changed object', () => {
     }
   });
 
-  test('reports the damaged frame at the level content, and the hashes above it', async () => {
+  test('is reported with the damaged frame at the content level, and with the hashes at the proved level', async () => {
     expect((await verify({ damage: flip(200), level: 'content' })).reason).toMatch(/^frame 0 is damaged/);
     expect((await verify({ damage: flip(200) })).reason).toMatch(/^stored bytes of prod\/.* SHA-256 .* was written/);
   });
 
-  test('is found if an older version replaced it', async () => {
+  test('is detected if an older version replaced it', async () => {
     const older = await sealedSnapshot({ seed: 4 });
     expect(await verify({ damage: () => Buffer.from(older.stored) })).toMatchObject({
       outcome: 'failed',
@@ -189,7 +189,7 @@ describe('fault 36: a changed object', () => {
     expect(await verifyCopy(backups[0]!, store, 'proved', undefined, context)).toMatchObject({ outcome: 'failed', code: 'object-missing' });
   });
 
-  test('is reported if the manifest belongs to another backup', async () => {
+  test('is reported if the manifest belongs to a different backup', async () => {
     const store = memoryStore('local');
     const other = await sealedSnapshot({ seed: 4 });
     const manifest = seedSnapshot([store], snapshot);
@@ -204,7 +204,7 @@ describe('fault 36: a changed object', () => {
     });
   });
 
-  test('makes the backup unverified; a failure of the store does not', async () => {
+  test('makes the backup unverified, but a store failure does not', async () => {
     const store = memoryStore('local');
     expect(await verify({ store, damage: flip(200) })).toMatchObject({ outcome: 'failed' });
     const { backups } = await readCatalog([store], 'prod', { signal });
@@ -248,11 +248,11 @@ describe('a repaired copy', () => {
   });
 });
 
-describe('content that was right once', () => {
+describe('content that has been verified once', () => {
   // Only a hash of the content can notice this.
   const fields = { plain: { ...snapshot.fields.plain!, sha256: '0'.repeat(64) } };
 
-  test.each(['content', 'proved'] as const)('is not hashed again for %s: the stored bytes are the same', async (level) => {
+  test.each(['content', 'proved'] as const)('is not rehashed at the level %s, because the stored bytes are unchanged', async (level) => {
     const store = memoryStore('local');
     expect(await verify({ store, fields, level })).toMatchObject({ outcome: 'failed', reason: expect.stringContaining('content of') });
     const { id } = seedSnapshot([store], snapshot, fields);
@@ -262,7 +262,7 @@ describe('content that was right once', () => {
     expect(flipped).toMatchObject({ outcome: 'failed' });
   });
 
-  test('is hashed again after only its stored bytes were checked', async () => {
+  test('is rehashed if only its stored bytes were checked', async () => {
     const store = memoryStore('local');
     const { id } = seedSnapshot([store], snapshot, fields);
     seedCheck([store], { id, kind: 'verify', level: 'stored', outcome: 'ok' });
@@ -271,7 +271,7 @@ describe('content that was right once', () => {
 });
 
 describe('a store that changes during a check', () => {
-  /** Replaces the object when it was read completely. */
+  /** Replaces the object once it has been read completely. */
   function changing(replace: (body: Buffer) => Buffer | undefined): MemoryStore {
     const store = memoryStore('local');
     const { stream } = store;
@@ -285,9 +285,9 @@ describe('a store that changes during a check', () => {
   }
 
   test.each<[string, (body: Buffer) => Buffer | undefined]>([
-    ['by other bytes of the same length', (body) => body.fill(body[9]! ^ 1, 9, 10)],
-    ['by a longer object', (body) => Buffer.concat([Buffer.alloc(1), body])],
-    ['by nothing', () => undefined],
+    ['replaced with different bytes of the same length', (body) => body.fill(body[9]! ^ 1, 9, 10)],
+    ['replaced with a longer object', (body) => Buffer.concat([Buffer.alloc(1), body])],
+    ['deleted', () => undefined],
   ])('is reported, and the copy does not count as damaged: %s', async (_how, replace) => {
     expect(await verify({ store: changing(replace) })).toMatchObject({
       outcome: 'inconclusive',
@@ -297,7 +297,7 @@ describe('a store that changes during a check', () => {
   });
 });
 
-describe('fault 75: proving an encrypted backup', () => {
+describe('proving an encrypted backup', () => {
   test('works with the identity; without it, only the stored bytes are compared', async () => {
     const identity = await generateIdentity();
     const of = await sealedSnapshot({ recipients: [await identityToRecipient(identity)] });

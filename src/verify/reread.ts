@@ -1,9 +1,9 @@
 /**
- * Reads a stored backup again. Each level reads the object once, in order:
+ * Re-reads a stored backup to verify it. Each level reads the object once, sequentially:
  *
  *     stored    SHA-256 and length of the stored object; needs no key
  *     content   also every frame, and SHA-256 and length of the plain snapshot
- *     proved    also pages, records and versions, and HashKV compared with the answers of members
+ *     proved    also pages, records and versions, and HashKV compared with the hashes that members reported
  */
 import { randomInt } from 'node:crypto';
 import {
@@ -34,17 +34,16 @@ export type VerifyLevel = 'stored' | 'content' | 'proved';
 
 export interface Reread {
   readonly level: VerifyLevel;
-  /** Why it is lower than the requested level. */
+  /** Why the level is lower than requested. */
   readonly shallow?: WardenError;
   readonly keyCount?: number;
   readonly hash?: Omit<Proof, 'members'>;
 }
 
 /**
- * @param identities for encrypted backups, above the level `stored`
- * @throws WardenError `verification-failed`, `object-missing`, `not-seekable`, `not-bolt`,
- *   `not-etcd`, `bolt-damaged` for a damaged copy. Other errors, such as `key-missing` and
- *   `changed-meanwhile`, say nothing about the copy.
+ * @param identities needed for encrypted backups at levels above `stored`
+ * @throws WardenError `verification-failed`, `object-missing`, `not-seekable`, `not-bolt`, `not-etcd` or `bolt-damaged`
+ *   for a damaged copy. Other errors, such as `key-missing` and `changed-meanwhile`, do not indicate damage.
  */
 export async function reread(
   backup: Backup,
@@ -67,16 +66,16 @@ export async function reread(
   try {
     return await prove();
   } catch (error) {
-    // Keys are compared by seeded digests. Only a second seed shows that the difference is real.
+    // Keys are compared by seeded digests, which can collide. A second run with a different seed confirms the mismatch.
     if (!(error instanceof HashDiffers)) throw error;
     return await prove();
   }
 }
 
 /**
- * Reads a copy as `proved` does, but compares no hash.
- * @param use gets the result and the plain bytes, which can be read until it resolves
- * @throws WardenError as {@link reread}, or the error of `use`
+ * Reads a copy as the `proved` level does, but does not compare HashKV.
+ * @param use receives the scan result and the plain bytes, which can be read until it resolves
+ * @throws WardenError the errors of {@link reread}, or the error of `use`
  */
 export function examineCopy<Result>(
   backup: Backup,
@@ -110,7 +109,7 @@ async function readContent(
   taps: Pick<Parameters<typeof hashContent>[2], 'notes' | 'onPlain'> = {},
 ): Promise<void> {
   const { manifest } = backup;
-  // Of 2 GiB, the content is half of the work (docs/decisions/backups-and-proof.md).
+  // For a 2 GiB backup, hashing the content is half of the work (docs/decisions/backups-and-proof.md).
   if (hadSoundContent(backup)) compareSealed(key, manifest, await hashSealed(store, key, { ...options, ...taps }));
   else compareContent(key, manifest, await hashContent(store, key, { ...options, ...taps }));
 }
@@ -137,8 +136,8 @@ async function examine<Result>(copy: CopyToRead, use: UseExamined<Result>): Prom
 }
 
 /**
- * Reads the few pages that the first pass could not keep. The object was sound in that pass. So a
- * new fault of its bytes shows that another program has changed it since.
+ * Reads the few pages that the first pass could not keep. The object was intact in that pass, so new damage to its
+ * bytes means that another process has modified it since.
  */
 async function finish<Result>(
   { backup, store, key, context }: CopyToRead,
@@ -152,7 +151,7 @@ async function finish<Result>(
     if (!(error instanceof WardenError) || (error.code !== 'verification-failed' && error.code !== 'object-missing')) throw error;
     if (error instanceof OfTheContent) throw error;
     throw new WardenError('changed-meanwhile', `${key} was changed while it was read: ${error.message}`, {
-      hint: 'find the other program that writes to this store, and verify again',
+      hint: 'find the other process that writes to this store, and rerun the verification',
       cause: error,
     });
   }
@@ -162,25 +161,27 @@ async function judge({ backup, key, context }: CopyToRead, examined: Examined): 
   const { manifest, proof } = backup;
   const { head, keyCount } = examined;
   if (String(head.revision) !== manifest.revision)
-    throw new OfTheContent(`${key} has revision ${head.revision}, but its manifest says ${manifest.revision}`);
-  // A later etcd may count keys, or compute hashes, in another way.
+    throw new OfTheContent(`${key} has revision ${head.revision}, but its manifest records ${manifest.revision}`);
+  // A newer etcd may count keys or compute hashes differently.
   const newer = newerSchema(head);
   if (newer !== undefined) return { level: 'content', shallow: new WardenError('newer-schema', `cannot check the proof: ${newer}`) };
   if (manifest.keyCount !== undefined && keyCount !== manifest.keyCount)
-    throw new OfTheContent(`${key} has ${keyCount} keys, but its manifest says ${manifest.keyCount}`);
+    throw new OfTheContent(`${key} has ${keyCount} keys, but its manifest records ${manifest.keyCount}`);
   const unproved = (sentence: string): Reread => ({ level: 'content', shallow: new WardenError('unproved', sentence), keyCount });
   if (proof === undefined)
-    return unproved(`structure and records are sound, but no member has confirmed them: ${manifest.unproved?.reason ?? 'none was asked'}`);
+    return unproved(
+      `structure and records are intact, but no member has confirmed them: ${manifest.unproved?.reason ?? 'no member was queried'}`,
+    );
   const { revision, compactRevision, members } = proof;
   const at = `revision ${revision} with compact revision ${compactRevision}`;
   if (!isComparable(proof, head))
-    return unproved(`the recorded hash is of ${at}, but the file has ${head.revision} and ${head.compactRevision}`);
+    return unproved(`the recorded hash is for ${at}, but the file has ${head.revision} and ${head.compactRevision}`);
   const hash = await examined.hashKv(BigInt(compactRevision), context.signal);
-  if (hash !== proof.hash) throw new HashDiffers(`HashKV of ${key} at ${at} is ${hash}, but ${members.join(', ')} answered ${proof.hash}`);
+  if (hash !== proof.hash) throw new HashDiffers(`HashKV of ${key} at ${at} is ${hash}, but ${members.join(', ')} reported ${proof.hash}`);
   return { level: 'proved', keyCount, hash: { revision, compactRevision, hash } };
 }
 
-/** The stored bytes are as they were written, but the data in them is damaged. */
+/** The stored bytes are unchanged, but the data that they contain is damaged. */
 export class OfTheContent extends WardenError {
   constructor(sentence: string) {
     super('verification-failed', sentence, { hint: HINT });
@@ -189,7 +190,10 @@ export class OfTheContent extends WardenError {
 
 class HashDiffers extends OfTheContent {}
 
-/** These three compare with the manifest. @throws WardenError `verification-failed` */
+/**
+ * Compares both the stored bytes and the content with the manifest.
+ * @throws WardenError `verification-failed`
+ */
 export function compareContent(key: string, manifest: Manifest, read: ContentFigures): void {
   compareStored(key, manifest, read);
   comparePlain(key, manifest, read);
@@ -220,4 +224,4 @@ function compare(
     throw new WardenError('verification-failed', `${what}: SHA-256 ${read.sha256}, but ${written.sha256} was written`, { hint: HINT });
 }
 
-const HINT = 'do not use this copy; `etcd-warden copy --missing` replaces it by that of another store';
+const HINT = 'do not use this copy; `etcd-warden copy --missing` replaces it with the copy from another store';

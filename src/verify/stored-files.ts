@@ -9,12 +9,12 @@ import { withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
 
 export interface FilesCheck {
-  /** `failed`: damaged. `inconclusive`: the store did not answer. */
+  /** `failed`: damaged. `inconclusive`: the store did not respond. */
   readonly outcome: 'ok' | 'failed' | 'missing' | 'inconclusive';
   readonly reason?: string;
 }
 
-/** Twice of what is ever written. A damaged or hostile manifest must not decide how much memory this takes. */
+/** Twice the size that is ever written. A damaged or hostile manifest must not control memory use. */
 const MAX_BYTES = 32 * 2 ** 20;
 
 /**
@@ -38,8 +38,8 @@ export async function readStoredFiles(
 }
 
 /**
- * Checks the files on this store. Files that have stores of their own are checked there, with the
- * first copy of their backup.
+ * Checks the files on this store. Files in separate stores are checked there, together with the first copy of their
+ * backup.
  * @returns undefined if there is nothing to check. Throws only when the signal aborts
  */
 export async function checkStoredFiles({ copies, manifest }: Backup, store: Store, context: JobContext): Promise<FilesCheck | undefined> {
@@ -67,7 +67,7 @@ async function check(manifest: Manifest, files: StoredFiles, store: Store, { sig
   } catch (error) {
     signal.throwIfAborted();
     const { code, message } = errorDetails(error);
-    logger.error({ id: manifest.id, store: store.name, err: asError(error) }, 'the files that were stored with the backup are not usable');
+    logger.error({ id: manifest.id, store: store.name, err: asError(error) }, 'the files stored with the backup are unusable');
     return { outcome: code === 'verification-failed' ? 'failed' : code === 'object-missing' ? 'missing' : 'inconclusive', reason: message };
   }
 }

@@ -36,8 +36,8 @@ function catalogOf(backups: readonly Backup[]): Catalog {
 const due = (backups: readonly Backup[], policy = daily): string[] =>
   surveyVerification(catalogOf(backups), ['local'], policy, NOW).due.map(({ id }) => id);
 
-describe('which copies are read again', () => {
-  test('include the newest one each time, and others after half of their time, the oldest check first', () => {
+describe('the copies that are due for verification', () => {
+  test('always include the newest copy, and others after half of the period, least recently checked first', () => {
     const [newest, young, old, older] = [held(0.1), held(3), held(100, 20), held(101, 25)];
     const many = Array.from({ length: 20 }, (_, index) => held(5 + index / 24));
     expect(due([newest, young, old, older])).toEqual([newest.id, older.id]);
@@ -45,7 +45,7 @@ describe('which copies are read again', () => {
     expect(due([...many, newest, young, old, older])).toEqual([newest.id, older.id, old.id]);
   });
 
-  test('a copy without a check counts from its backup; a failed copy is checked again only if it is the newest', () => {
+  test('include an unchecked copy by the time of its backup, and a failed copy only if it is the newest', () => {
     const [newest, never, failed] = [held(1, 1, 'failed'), held(16), held(40, 30, 'failed')];
     expect(due([newest, never, failed])).toEqual([newest.id, never.id]);
     expect(surveyVerification(catalogOf([newest, never, failed]), ['local'], daily, NOW).failed).toEqual([
@@ -53,13 +53,13 @@ describe('which copies are read again', () => {
     ]);
   });
 
-  test('a check by a clock that was ahead does not postpone the next one, but others come first', () => {
+  test('include a copy whose check is dated in the future, but after the others', () => {
     const [newest, ahead, old] = [held(1, 1), held(60, -300), held(100, 20)];
     expect(due([newest, ahead])).toEqual([newest.id, ahead.id]);
     expect(due([newest, ahead, old])).toEqual([newest.id, old.id]);
   });
 
-  test('none without a schedule, or without copies', () => {
+  test('are none without a schedule, or without copies', () => {
     expect(surveyVerification(catalogOf([held(1)]), ['local'], undefined, NOW).due).toEqual([]);
     expect(surveyVerification(catalogOf([]), ['local'], daily, NOW)).toEqual({ due: [], sound: [], lastMs: undefined, failed: [] });
     expect(surveyVerification(catalogOf([held(1)]), ['s3'], daily, NOW).due).toEqual([]);
@@ -67,7 +67,7 @@ describe('which copies are read again', () => {
     expect(due([{ ...rest, copies: [{ ...copies[0]!, data: 'missing' }] }])).toEqual([]);
   });
 
-  test('property: every copy is checked in time', () => {
+  test('are enough to check every copy in time (property test)', () => {
     fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 0, max: 200 }), { minLength: 1, maxLength: 60 }),
@@ -96,7 +96,7 @@ describe('which copies are read again', () => {
 });
 
 describe('the last checks of stored backups', () => {
-  test('include the newest successful check for each level and store; a thorough one counts for all levels', async () => {
+  test('include the newest successful check for each level and store; a check also counts for lower levels', async () => {
     const [local, s3] = [memoryStore('local'), memoryStore('s3')];
     const first = seedBackup([local, s3], { time: '2026-11-20T10:00:00.000Z' });
     const second = seedBackup([local, s3], { time: '2026-11-21T10:00:00.000Z' });

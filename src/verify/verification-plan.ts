@@ -1,6 +1,6 @@
 /**
- * Chooses the copies that the daemon reads again in one run: the newest one on each store, then
- * those whose last check is oldest, as many as are needed to check every copy in time.
+ * Chooses the copies that the daemon re-verifies in one run: the newest copy on each store, and then the least recently
+ * checked copies, as many as are needed to check every copy in time.
  */
 import { isWhole } from '../catalog/copies.ts';
 import type { Check } from '../format/types.ts';
@@ -19,13 +19,13 @@ interface DueVerification {
   readonly store: string;
 }
 
-/** How the stored backups were verified lately. */
+/** The recent verification results of the stored backups. */
 export interface VerificationSurvey {
   /** The copies to verify in the next run. */
   readonly due: readonly DueVerification[];
-  /** When a backup on each store was last found sound. A check counts for lower levels too. */
+  /** When a backup on each store was last found intact. A check also counts for the lower levels. */
   readonly sound: readonly { readonly store: string; readonly level: 'stored' | 'content' | 'proved'; readonly atMs: number }[];
-  /** Of the store that was checked longest ago. Undefined if a store was never checked. */
+  /** The last check of the least recently checked store. Undefined if any store was never checked. */
   readonly lastMs: number | undefined;
   /** Stores whose newest backup is damaged. */
   readonly failed: readonly { readonly id: string; readonly store: string; readonly reason: string }[];
@@ -66,7 +66,7 @@ interface Held {
   readonly copy: Copy;
 }
 
-/** The last check found that the data must be thawed first. So no success is expected. */
+/** Whether the last check found the data in an archive tier, in which case no success is expected. */
 function isFrozen(copies: readonly Held[]): boolean {
   const checks = copies.flatMap(({ copy }) => copy.check ?? []);
   const last = checks.reduce<Check | undefined>((a, b) => (a === undefined || b.time > a.time ? b : a), undefined);
@@ -96,7 +96,7 @@ function dueOn(store: string, copies: readonly Held[], { everyMs, intervalMs }: 
     // A damaged copy stays damaged. After a repair, `etcd-warden verify` clears the failure.
     .filter((held) => held !== newest && held.copy.check?.outcome !== 'failed')
     .map((held) => ({ held, sinceMs: checkedMs(held.copy) ?? held.backup.timeMs }))
-    // A date in the future does not tell when that was. These come last.
+    // A time in the future does not show when the check really ran, so these copies are due, but come last.
     .filter(({ sinceMs }) => sinceMs > nowMs || nowMs - sinceMs >= everyMs / 2)
     .sort((a, b) => a.sinceMs - b.sinceMs)
     .slice(0, quota);

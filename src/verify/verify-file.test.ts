@@ -55,13 +55,13 @@ test('the result of a file with only keys has no members or users', async () => 
   });
 });
 
-test('bad input: a file with a newer schema is refused, not reported as damaged', async () => {
+test('a file with a newer schema is refused, not reported as damaged', async () => {
   await expect(verify({ meta: [['storageVersion', '3.8.0']], members: [['no id', 'no JSON']] })).rejects.toMatchObject({
     code: 'newer-schema',
     message: expect.stringMatching(/^verifying .*snapshot\.db would not be reliable: it was written by etcd 3\.8/),
   });
 });
 
-test('fault 9: a file with contradictory data about a member is damaged', async () => {
+test('a file with contradictory data about a member is reported as damaged', async () => {
   expect(await verify({ members: [['a1', '{"id":1}']] })).toMatchObject({ outcome: 'failed', code: 'not-etcd' });
 });

@@ -23,7 +23,7 @@ export interface VerifiedFile {
   readonly outcome: 'ok' | 'failed';
   readonly reason?: string;
   readonly code?: ErrorCode;
-  /** Plain bytes. */
+  /** The size of the plain file. */
   readonly bytes?: number;
   readonly trailer?: boolean;
   readonly revision?: string;
@@ -36,9 +36,9 @@ export interface VerifiedFile {
 }
 
 export interface FileContents {
-  /** Since 3.6. */
+  /** Present since etcd 3.6. */
   readonly storageVersion: string | null;
-  /** Names, or hex ids of members that have not started yet. */
+  /** Names, or hex IDs of members that have not started yet. */
   readonly members: readonly string[];
   readonly leaseCount: number;
   readonly authEnabled: boolean;
@@ -47,7 +47,7 @@ export interface FileContents {
 }
 
 /**
- * Damage is part of the result.
+ * Damage is reported in the result, not thrown.
  * @throws WardenError when the file cannot be read, for example `key-missing`
  */
 export async function verifyFile(path: string, identities: readonly string[] | undefined, context: JobContext): Promise<VerifiedFile> {
@@ -58,7 +58,7 @@ export async function verifyFile(path: string, identities: readonly string[] | u
     const snapshot = await openSnapshotFile(path, { identities, signal, progress, scratchFolder: folder });
     let examination: Examination | undefined;
     try {
-      // A later etcd may write data that looks damaged to this version.
+      // A newer etcd may write data that looks damaged to this version.
       requireKnownSchema(await readHead(await openBolt(snapshot.file, signal), signal), `verifying ${snapshot.name}`);
       const { createExamination } = await import('../mvcc/examination/examination.ts');
       const scratch = inspectScratch(folder, { encrypted: snapshot.file.encrypted });
@@ -71,7 +71,7 @@ export async function verifyFile(path: string, identities: readonly string[] | u
       return {
         ...result,
         outcome: 'ok',
-        ...(plain.trailer ? {} : { reason: 'it has no trailer, so changed bytes inside values cannot be found' }),
+        ...(plain.trailer ? {} : { reason: 'it has no trailer, so changed bytes inside values cannot be detected' }),
         bytes: snapshot.file.size,
         trailer: plain.trailer,
         revision: String(head.revision),

@@ -25,7 +25,7 @@ const context = {
 const plain = seeded(9).fill(Buffer.alloc(70_000));
 const sha256 = (bytes: Buffer): string => createHash('sha256').update(bytes).digest('hex');
 
-describe('fault 75: verifying an encrypted backup', () => {
+describe('verifying an encrypted backup', () => {
   let folder = '';
   let identity = '';
   let stored: Buffer;
@@ -66,7 +66,7 @@ describe('fault 75: verifying an encrypted backup', () => {
     expect((await verify([identity])).line).toMatchObject({ level: 'content', outcome: 'ok' });
   });
 
-  test('without an identity, only the stored bytes are compared, and the result says so', async () => {
+  test('without an identity, only the stored bytes are compared, which the result reports', async () => {
     const { line } = await verify(undefined);
     expect(line).toMatchObject({ level: 'stored', outcome: 'ok', reason: expect.stringContaining('no identity is configured') });
     expect(line).not.toHaveProperty('code');
@@ -93,7 +93,7 @@ describe('fault 75: verifying an encrypted backup', () => {
   });
 });
 
-test('a backup that is removed while it is read is not damaged', async () => {
+test('a backup that is removed while it is read is not reported as damaged', async () => {
   const store = memoryStore('local');
   seedBackup([store]);
   const { backups } = await readCatalog([store], 'prod', { signal });

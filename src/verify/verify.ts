@@ -1,4 +1,4 @@
-/** Verifies stored backups, and records the results beside them. */
+/** Verifies stored backups, and records the results next to them. */
 import { datedAfter, writeCheck } from '../catalog/facts.ts';
 import { wasRemoved } from '../catalog/guard.ts';
 import { factContext } from '../catalog/signing.ts';
@@ -12,16 +12,16 @@ import { OfTheContent, reread, type Reread, type VerifyLevel } from './reread.ts
 export interface VerifyLine {
   readonly id: string;
   readonly store: string;
-  /** The reached level. Without an identity or a proof, it is lower than requested. */
+  /** The level that was reached. Without an identity or a proof, it is lower than requested. */
   readonly level: VerifyLevel;
   readonly outcome: 'ok' | 'failed' | 'inconclusive';
   readonly reason?: string;
-  /** Absent if everything was checked, and if no identity is configured. */
+  /** Absent if everything was checked, or if no identity is configured. */
   readonly code?: ErrorCode;
   /** Stored size. */
   readonly bytes: number;
   readonly keyCount?: number;
-  /** Of the files that were stored with the backup. They do not count for `outcome`, because etcd needs none. */
+  /** The result for the files stored with the backup. It does not affect `outcome`, because restoring etcd does not need them. */
   readonly files?: FilesCheck;
 }
 
@@ -75,8 +75,8 @@ export async function verifyCopy(
 }
 
 /**
- * Without a matching identity, the stored bytes can still be compared. A damaged header also looks
- * as if the identity were wrong.
+ * Without a matching identity, the stored bytes can still be compared. This matters because a damaged header looks like
+ * a wrong identity.
  */
 async function readAsFarAsPossible(
   backup: Backup,
@@ -95,14 +95,14 @@ async function readAsFarAsPossible(
   }
 }
 
-/** Whether the error concerns the bytes, and not the way to them. */
+/** Whether the error shows that the data is damaged, rather than that it could not be accessed. */
 export function provesDamage(code: ErrorCode): boolean {
   return ERRORS[code].exit === ERRORS['verification-failed'].exit || code === 'object-missing';
 }
 
 /**
- * The lowest level that finds this fault. In the catalog, a later success at this level clears the
- * failure. So a repaired copy counts again, even if no member can ever prove it.
+ * Returns the lowest level that detects this damage. In the catalog, a later success at this level clears the failure.
+ * So a repaired copy counts again, even if no member can ever prove it.
  */
 function levelOfFault(error: Error, code: ErrorCode, requested: VerifyLevel): VerifyLevel {
   if (code === 'object-missing') return 'stored';
@@ -122,6 +122,6 @@ async function record({ id, level, outcome, reason, code }: VerifyLine, cluster:
   } catch (error) {
     // A read-only store can be verified too.
     signal.throwIfAborted();
-    logger.warn({ id, store: store.name, err: asError(error) }, 'the result was not recorded');
+    logger.warn({ id, store: store.name, err: asError(error) }, 'failed to record the verification result');
   }
 }

@@ -6,7 +6,7 @@ import { filesKey } from '../../format/keys.ts';
 import type { Store } from '../../store/types.ts';
 import { readStoredFiles } from '../../verify/stored-files.ts';
 
-/** Whether only another store has the files that this one should have. */
+/** Whether this store lacks files that it should have and that another store has. */
 export function lacksFiles({ copies }: Backup, store: string): boolean {
   return copies.some((copy) => copy.store === store && copy.files === 'missing') && copies.some(({ files }) => files === 'present');
 }

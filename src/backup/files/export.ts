@@ -1,4 +1,4 @@
-/** Gets the files back that were stored with a backup. */
+/** Reads the files that were stored with a backup. */
 import { decodeBytes } from '../../archive/decode.ts';
 import { readTar } from '../../archive/tar.ts';
 import type { Backup } from '../../catalog/types.ts';
@@ -15,12 +15,12 @@ import { unpackFiles, type FileEntry, type Unpacked, type UnpackOptions } from '
 export interface FilesArchive {
   readonly store: string;
   readonly files: StoredFiles;
-  /** The plain tar archive. Can be called again. */
+  /** Streams the plain tar archive. Can be called more than once. */
   readonly stream: () => AsyncIterable<Buffer>;
 }
 
 /**
- * @param stores open ones; others that are configured for the files are asked too
+ * @param stores the open stores; other stores that are configured for the files are tried too
  * @throws WardenError `nothing-found` when the backup has no files, `key-missing`, or why no store
  *   could deliver them
  */
@@ -32,12 +32,12 @@ export async function openFiles(
 ): Promise<FilesArchive> {
   const { files } = manifest;
   if (files === undefined)
-    throw new WardenError('nothing-found', `the backup ${id} has no files of a machine`, {
-      hint: 'the option backup.files stores some with each backup; `etcd-warden show ID` tells whether an older one has them',
+    throw new WardenError('nothing-found', `the backup ${id} has no host files`, {
+      hint: 'set backup.files to store files with each backup; `etcd-warden show ID` shows whether an older backup has them',
     });
   if (identities === undefined)
     throw new WardenError('key-missing', `the files of ${id} are encrypted, and no identity is configured`, {
-      hint: 'set encryption.identityFile of the cluster in the configuration file, or --identity-file if there is none: the file with the AGE-SECRET-KEY-1 line of one recipient',
+      hint: 'set encryption.identityFile for the cluster, or use --identity-file if there is no configuration file. The identity file contains the AGE-SECRET-KEY-1 line of one recipient',
     });
   let last: Error | undefined;
   const readFrom = async (some: readonly Store[]): Promise<FilesArchive | undefined> => {
@@ -47,7 +47,7 @@ export async function openFiles(
         return { store: store.name, files, stream: () => decodeBytes(once(body), filesKey(cluster, id), { signal, identities }) };
       } catch (error) {
         signal.throwIfAborted();
-        // A damaged copy says more than a store that never had one.
+        // The error for a damaged copy is more useful than the error from a store that never had the files.
         if (last === undefined || !isMissing(error)) last = asError(error);
       }
     }
@@ -58,8 +58,8 @@ export async function openFiles(
   const found = (await readFrom(stores)) ?? (closed.length === 0 ? undefined : await withStores(config, closed, logger, readFrom));
   if (found !== undefined) return found;
   if (last !== undefined && !isMissing(last)) throw last;
-  throw new WardenError('nothing-found', `no store that was asked has the files of ${id}`, {
-    hint: `they were meant for: ${intended.join(', ')}; name that store with --from, beside the one with the backup`,
+  throw new WardenError('nothing-found', `none of the queried stores has the files of ${id}`, {
+    hint: `the files were meant for: ${intended.join(', ')}; add that store with --from, in addition to the store with the backup`,
   });
 }
 

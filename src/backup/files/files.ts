@@ -1,7 +1,4 @@
-/**
- * Stores the files of `backup.files` beside a backup. None of this can make the backup of etcd fail:
- * what goes wrong becomes a warning.
- */
+/** Stores the files listed in `backup.files` next to a backup. A failure here never fails the etcd backup; it becomes a warning. */
 import { pathsOfFiles } from '../../config/file-sets.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
@@ -14,16 +11,16 @@ import type { FileLook } from './read.ts';
 import { sealFiles, type SealedFiles } from './seal.ts';
 
 export interface FilesResult {
-  /** Stored files, folders and links. */
+  /** The number of stored files, directories and symlinks. */
   readonly count: number;
-  /** Files that could not be read, or that no store took. */
+  /** The number of files that could not be read, or that no store accepted. */
   readonly missing: number;
 }
 
 /** More would push other warnings out of the manifest. */
 const MOST_WARNINGS = 5;
 const MOST_LOGGED = 100;
-/** For a small object. The backup waits for it. */
+/** The object is small, and the backup waits for it. */
 const STORE_MS = 60_000;
 
 export class BackupFiles {
@@ -38,7 +35,7 @@ export class BackupFiles {
   #missing = 0;
   #taken = 0;
 
-  /** Begins to read the files, while the member sends its snapshot. */
+  /** Starts reading the files while the member sends its snapshot. */
   constructor(cluster: ClusterConfig, id: string, context: JobContext, warn: (code: string, message: string) => void, look: FileLook) {
     this.#cluster = cluster;
     this.#id = id;
@@ -48,30 +45,34 @@ export class BackupFiles {
     this.#sealing = sealFiles(pathsOfFiles(cluster.backup.files), cluster.encryption.recipients, signal, undefined, look).catch(asError);
   }
 
-  /** Waits for the files, and warns of those that could not be read. @returns the part of the manifest */
+  /**
+   * Waits for the archive, and warns about files that could not be read.
+   * @returns the `files` field of the manifest
+   */
   async sealed(): Promise<StoredFiles | undefined> {
     const sealed = await this.#sealing;
     this.#context.signal.throwIfAborted();
     if (sealed instanceof Error) {
       this.#missing = 1;
-      this.#warn('files-missing', `the backup has no files of this machine: ${sealed.message}`);
+      this.#warn('files-missing', `the backup has no files from this host: ${sealed.message}`);
       return undefined;
     }
     this.#object = sealed.object;
     const unread = sealed.problems.filter(({ kind }) => kind !== 'skipped');
     this.#missing = unread.length;
     for (const { path, reason, kind } of unread.slice(0, MOST_WARNINGS))
-      this.#warn('file-unread', `${path} ${kind === 'changed' ? 'may be stored as a mixture' : 'is not stored'}: ${reason}`);
+      this.#warn('file-unread', `${path} ${kind === 'changed' ? 'may be stored in an inconsistent state' : 'is not stored'}: ${reason}`);
     const rest = unread.slice(MOST_WARNINGS);
-    if (rest.length > 0) this.#warn('file-unread', `${rest.length} more files are not stored, or doubtful; the log names them`);
+    if (rest.length > 0) this.#warn('file-unread', `${rest.length} more files are not stored or may be inconsistent; the log lists them`);
     const { logger } = this.#context;
-    for (const { path, reason } of rest.slice(0, MOST_LOGGED)) logger.warn({ path, reason }, 'the file is not stored, or doubtful');
+    for (const { path, reason } of rest.slice(0, MOST_LOGGED))
+      logger.warn({ path, reason }, 'the file is not stored or may be inconsistent');
     const skipped = sealed.problems.filter(({ kind }) => kind === 'skipped');
     const [first] = skipped;
     if (first !== undefined) {
       const more = skipped.length === 1 ? '' : `, and ${skipped.length - 1} more like this`;
-      this.#warn('file-skipped', `${first.path} was left out: ${first.reason}${more}`);
-      for (const { path, reason } of skipped.slice(0, MOST_LOGGED)) logger.debug({ path, reason }, 'left out of the stored files');
+      this.#warn('file-skipped', `${first.path} was skipped: ${first.reason}${more}`);
+      for (const { path, reason } of skipped.slice(0, MOST_LOGGED)) logger.debug({ path, reason }, 'file skipped');
     }
     if (this.#object === undefined) return undefined;
     const { stores, filesStores } = this.#cluster.backup;
@@ -79,7 +80,7 @@ export class BackupFiles {
     return { ...this.#object.files, ...(isApart ? { stores: filesStores } : {}) };
   }
 
-  /** To be called before a store gets the manifest. */
+  /** Call this before the manifest is written to the store. */
   async storeOn(store: Store): Promise<void> {
     if (this.#object === undefined || !this.#cluster.backup.filesStores.includes(store.name)) return;
     const { signal, logger } = this.#context;
@@ -94,7 +95,7 @@ export class BackupFiles {
     }
   }
 
-  /** Stores them where no backups go. */
+  /** Uploads the files to the stores that hold only files and no backups. */
   storeApart(): Promise<void> {
     this.#apart = this.#storeApart();
     return this.#apart;
@@ -109,7 +110,7 @@ export class BackupFiles {
       await withStores(config, apart, logger, (opened) => Promise.all(opened.map((store) => this.storeOn(store))));
     } catch (error) {
       signal.throwIfAborted();
-      this.#warn('files-missing', `${apart.join(', ')}: no files of this backup: ${asError(error).message}`);
+      this.#warn('files-missing', `the files of this backup were not stored on ${apart.join(', ')}: ${asError(error).message}`);
     }
   }
 
@@ -118,7 +119,7 @@ export class BackupFiles {
     return this.#taken === 0 ? { count: 0, missing: this.#missing + count } : { count, missing: this.#missing };
   }
 
-  /** Ends what still runs after a failed backup. */
+  /** Aborts any work that is still running after a failed backup. */
   async close(): Promise<void> {
     this.#stop.abort();
     await Promise.allSettled([this.#sealing, this.#apart]);

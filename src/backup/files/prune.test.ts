@@ -18,7 +18,10 @@ let folder: string;
 beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'files-apart-'))));
 afterEach(() => rmSync(folder, { recursive: true }));
 
-/** Files of two backups that are in no store, beside a younger backup. @returns ids whose files are left */
+/**
+ * Prunes the files of two backups that are in no store, while a newer backup exists.
+ * @returns the IDs whose files remain
+ */
 async function left(rules: Partial<RetentionConfig>, removed: readonly string[] = []): Promise<string[]> {
   const vault = join(folder, 'vault');
   mkdirSync(join(vault, 'prod'), { recursive: true });
@@ -38,14 +41,14 @@ async function left(rules: Partial<RetentionConfig>, removed: readonly string[] 
   return [MONTH_OLD, YEAR_OLD].filter((id) => existsSync(join(vault, 'prod', `${id}.files.tar.zst.age`)));
 }
 
-describe('files in a store of their own, whose backup is in none of the configured stores', () => {
-  test('stay as long as the rules would keep such a backup: it may be on a disk that was replaced', async () => {
+describe('files in a separate store whose backup is in none of the configured stores', () => {
+  test('are kept as long as retention would keep the backup, which may be on a disk that was replaced', async () => {
     expect(await left({})).toEqual([MONTH_OLD, YEAR_OLD]);
     expect(await left({ keepLast: 2 })).toEqual([MONTH_OLD, YEAR_OLD]);
     expect(await left({ keepLast: 1 })).toEqual([]);
   });
 
-  test('go at once if their backup was just removed', async () => {
+  test('are removed immediately if their backup was just removed', async () => {
     expect(await left({}, [MONTH_OLD])).toEqual([YEAR_OLD]);
   });
 });

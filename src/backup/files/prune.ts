@@ -12,10 +12,10 @@ import type { Store } from '../../store/types.ts';
 import { wantedByRules } from '../without-manifest.ts';
 
 /**
- * Files stay as long as any store has anything of their backup, and until a newer backup is verified.
- * Then they are also gone if an earlier run could not remove them, unless the rules would keep a backup of their time: it may
- * be in a store that is no longer configured.
- * @param catalog complete: of all stores with backups of the cluster
+ * Files are kept as long as any store has any object of their backup, and until a newer backup is verified. Files that
+ * an earlier run failed to remove are removed too, unless retention would keep a backup of their time, because that
+ * backup may be in a store that is no longer configured.
+ * @param catalog must cover all stores with backups of the cluster
  * @param removed backups that this run has removed from all stores
  */
 export async function pruneFilesApart(
@@ -30,7 +30,7 @@ export async function pruneFilesApart(
   const apart = settings.backup.filesStores.filter((name) => !isOpen(name));
   if (apart.length === 0) return;
   const known = new Set(catalog.backups.map(({ id }) => id).filter((id) => !removed.has(id)));
-  // Manifests of a newer schema are here, and backups that are being published.
+  // These include manifests with a newer schema, and backups that are still being published.
   for (const { key } of [...catalog.oddities, ...catalog.leftovers]) {
     const parsed = parseKey(key);
     if (parsed !== undefined && 'id' in parsed) known.add(parsed.id);
@@ -58,11 +58,11 @@ export async function pruneFilesApart(
           const parsed = parseKey(key);
           if (parsed?.type !== 'files' || !isUseless(parsed.id)) continue;
           const { outcome } = await store.delete(key, { signal });
-          logger.info({ id: parsed.id, store: store.name, outcome }, 'the backup is gone, so its files were removed too');
+          logger.info({ id: parsed.id, store: store.name, outcome }, 'removed the files of a backup that no longer exists');
         }
       } catch (error) {
         signal.throwIfAborted();
-        logger.warn({ store: store.name, err: asError(error) }, 'the files of removed backups were not removed');
+        logger.warn({ store: store.name, err: asError(error) }, 'failed to remove the files of removed backups');
       }
     }
   });

@@ -28,7 +28,7 @@ beforeEach(() => {
 afterEach(() => removeFolder(folder));
 
 interface Archive {
-  /** By name below the folder. */
+  /** Keyed by the path relative to the test directory. */
   readonly entries: Readonly<Record<string, string>>;
   readonly problems: readonly FileProblem[];
   readonly reader: FilesReader;
@@ -45,7 +45,7 @@ async function read(paths: readonly string[], limits?: Partial<ReadLimits>): Pro
 }
 
 describe('reading the files of a backup', () => {
-  test('stores folders with all that is in them, and each path once', async () => {
+  test('stores directories recursively, and each path once', async () => {
     mkdirSync(join(folder, 'pki/etcd'), { recursive: true });
     writeFileSync(join(folder, 'pki/ca.key'), 'secret');
     writeFileSync(join(folder, 'pki/etcd/ärger.crt'), 'certificate');
@@ -64,7 +64,7 @@ describe('reading the files of a backup', () => {
     expect([reader.count, reader.bytes]).toEqual([6, 23]);
   });
 
-  test('links are stored as links; for a configured link also what it leads to', async () => {
+  test('stores symlinks as symlinks, and also the target of a configured symlink', async () => {
     mkdirSync(join(folder, 'data/sub'), { recursive: true });
     writeFileSync(join(folder, 'data/token'), 't');
     symlinkSync('..', join(folder, 'data/sub/loop'));
@@ -82,7 +82,7 @@ describe('reading the files of a backup', () => {
     expect(problems).toEqual([{ path: join(folder, 'circle'), reason: 'its symbolic links form a loop', kind: 'unread' }]);
   });
 
-  test('what is missing or no file is named, and the rest is stored', async () => {
+  test('reports missing paths and special files, and stores the rest', async () => {
     writeFileSync(join(folder, 'good'), 'x');
     execFileSync('sh', ['-c', `mkfifo ${join(folder, 'pipe')}`]);
     const server = createServer().listen(join(folder, 'socket'));
@@ -100,13 +100,13 @@ describe('reading the files of a backup', () => {
     }
   });
 
-  test('a file that vanishes or changes meanwhile is named', async () => {
+  test('reports a file that disappears or is replaced after it was listed', async () => {
     const [first, second, third] = ['a', 'b', 'c'].map((name) => join(folder, name)) as [string, string, string];
     for (const path of [first, second, third]) writeFileSync(path, 'old');
     const reader = new FilesReader(signal);
     const parts: Buffer[] = [];
     for await (const part of reader.read([first, second, third])) {
-      // The list of files is complete when the first one is read.
+      // The list of files is complete by the time the first file is read.
       if (parts.length === 0) {
         removeFolder(second);
         removeFolder(third);
@@ -121,7 +121,7 @@ describe('reading the files of a backup', () => {
     expect(reader.count).toBe(1);
   });
 
-  test('a file that never stops changing is stored all the same, and named', async () => {
+  test('stores and reports a file that never stops changing', async () => {
     const path = join(folder, 'log');
     writeFileSync(path, 'x');
     const writing = new AbortController();
@@ -134,7 +134,7 @@ describe('reading the files of a backup', () => {
     expect(problems).toEqual([{ path, reason: 'it changed while it was read', kind: 'changed' }]);
   });
 
-  test("a data directory of etcd is left out, because the backup's snapshot holds it", async () => {
+  test("skips an etcd data directory, because the backup's snapshot covers it", async () => {
     mkdirSync(join(folder, 'tmp/kubeadm-backup-etcd/etcd/member/snap'), { recursive: true });
     writeFileSync(join(folder, 'tmp/kubeadm-backup-etcd/etcd/member/snap/db'), 'database');
     writeFileSync(join(folder, 'admin.conf'), 'c');
@@ -146,16 +146,18 @@ describe('reading the files of a backup', () => {
   test.each([
     ['bytes', { bytes: 100 }],
     ['entries', { entries: 3 }],
-  ])('a path with too many %s is refused as a whole, and the other ones are stored', async (_, limits) => {
+  ])('omits a whole path with too many %s, and stores the other paths', async (_, limits) => {
     mkdirSync(join(folder, 'large'));
     for (let index = 0; index < 5; index++) writeFileSync(join(folder, `large/${index}`), 'x'.repeat(30));
     writeFileSync(join(folder, 'small'), 's');
     const { entries, problems } = await read([join(folder, 'large'), join(folder, 'small')], limits);
     expect(entries).toEqual({ small: 's' });
-    expect(problems).toMatchObject([{ path: join(folder, 'large'), reason: expect.stringContaining('name smaller folders') as string }]);
+    expect(problems).toMatchObject([
+      { path: join(folder, 'large'), reason: expect.stringContaining('specify smaller directories') as string },
+    ]);
   });
 
-  test('the size of a file is known before it is read, so that a wrong folder costs a moment', async () => {
+  test('checks file sizes before reading, so that a wrong directory fails quickly', async () => {
     writeFileSync(join(folder, 'image'), '');
     truncateSync(join(folder, 'image'), 2 ** 40);
     const started = performance.now();
@@ -165,7 +167,7 @@ describe('reading the files of a backup', () => {
     expect(performance.now() - started).toBeLessThan(2_000);
   });
 
-  test('a file system that does not answer in time only costs its files', async () => {
+  test('reports the files of a file system that does not respond in time, and still completes the archive', async () => {
     writeFileSync(join(folder, 'a'), 'a');
     const reader = new FilesReader(signal, { ...READ_LIMITS, ms: 1 });
     await delay(20);
@@ -173,7 +175,7 @@ describe('reading the files of a backup', () => {
     expect(reader.problems).toEqual([{ path: join(folder, 'a'), reason: 'the files were not read within 0.001 s', kind: 'unread' }]);
   });
 
-  test.runIf(process.getuid!() !== 0)('a file that this user may not read is named', async () => {
+  test.runIf(process.getuid!() !== 0)('reports a file that this user has no permission to read', async () => {
     writeFileSync(join(folder, 'ca.key'), 'k', { mode: 0o000 });
     writeFileSync(join(folder, 'ca.crt'), 'c');
     const { entries, problems } = await read([folder]);
@@ -181,7 +183,7 @@ describe('reading the files of a backup', () => {
     expect(problems).toEqual([{ path: join(folder, 'ca.key'), reason: 'permission denied', kind: 'unread' }]);
   });
 
-  test('owner, mode and time are kept', async () => {
+  test('preserves owner, mode and modification time', async () => {
     const path = join(folder, 'key');
     writeFileSync(path, 'k');
     chmodSync(path, 0o440);

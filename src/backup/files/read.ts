@@ -1,6 +1,6 @@
 /**
- * Reads the files and folders of `backup.files` into a tar archive. A file that cannot be read is
- * reported, and the others are stored all the same. Only regular files are opened.
+ * Reads the files and directories listed in `backup.files` into a tar archive. A file that cannot be read is reported,
+ * and the others are still stored. Only regular files are opened.
  */
 import { constants, type BigIntStats } from 'node:fs';
 import { lstat, open, readdir, readlink, realpath, type FileHandle } from 'node:fs/promises';
@@ -11,25 +11,23 @@ import { asError } from '../../errors.ts';
 import { release } from '../../store/release.ts';
 
 export interface ReadLimits {
-  /** Of all files together, which also limits the memory. */
+  /** The total size of all files, which also limits memory use. */
   readonly bytes: number;
   readonly entries: number;
-  /** A network file system may never answer. */
+  /** The timeout for reading all files, because a hung NFS mount may never respond. */
   readonly ms: number;
 }
 
-/**
- * Far more than certificates, keys and manifests need. A folder such as `/` reaches it in a moment.
- */
+/** Far more than certificates, keys and Pod manifests need. A directory such as `/` reaches the limits quickly. */
 export const READ_LIMITS: ReadLimits = { bytes: 16 * 2 ** 20, entries: 10_000, ms: 30_000 };
 
-/** Sees each file while it is stored. The content is valid until it returns. */
+/** Called for each file as it is stored. The content is valid only until the callback returns. */
 export type FileLook = (path: string, content: Buffer) => void;
 
 export interface FileProblem {
   readonly path: string;
   readonly reason: string;
-  /** `changed`: stored, but doubtful. `skipped`: left out on purpose, such as a socket. */
+  /** `changed`: stored, but possibly inconsistent. `skipped`: omitted on purpose, such as a socket. */
   readonly kind: 'unread' | 'changed' | 'skipped';
 }
 
@@ -39,16 +37,16 @@ interface Found {
   readonly target?: string;
 }
 
-/** How often a file is read that changes meanwhile. */
+/** How many times to read a file that changes while it is read. */
 const ATTEMPTS = 3;
 
 export class FilesReader {
   readonly problems: FileProblem[] = [];
-  /** Configured paths of which something is stored. */
+  /** The configured paths from which anything was stored. */
   readonly paths: string[] = [];
-  /** Files, folders and links in the archive. */
+  /** The number of files, directories and symlinks in the archive. */
   count = 0;
-  /** Content of the files. */
+  /** The total size of the file contents. */
   bytes = 0;
   readonly #signal: AbortSignal;
   readonly #limits: ReadLimits;
@@ -65,10 +63,14 @@ export class FilesReader {
     this.#ended = new Promise((_, reject) => {
       either.addEventListener('abort', () => reject(asError(either.reason)), { once: true });
     });
-    this.#ended.catch(() => undefined); // only races wait for it
+    this.#ended.catch(() => undefined); // it is awaited only in races
   }
 
-  /** Yields the archive; each part is valid until the next one. Afterwards the fields say what it holds. @throws only when the signal aborts */
+  /**
+   * Yields the archive. Each chunk is valid only until the next one is requested. Afterwards, the public fields
+   * describe the contents.
+   * @throws only when the signal aborts
+   */
   async *read(paths: readonly string[]): AsyncGenerator<Buffer> {
     this.#signal.throwIfAborted();
     const found = new Map<string, Found>();
@@ -80,7 +82,7 @@ export class FilesReader {
     yield TAR_END;
   }
 
-  /** Adds everything below `path` to `found`, or nothing if that is too much. */
+  /** Adds everything below `path` to `found`, or nothing if that would exceed the limits. */
   async #find(path: string, found: Map<string, Found>): Promise<boolean> {
     const below = new Map<string, Found>();
     const waiting = [path];
@@ -92,14 +94,14 @@ export class FilesReader {
         bytes += sizeOf(stats);
         if (bytes > this.#limits.bytes || found.size + below.size >= this.#limits.entries) {
           const limit = `${formatBytes(this.#limits.bytes)} or ${this.#limits.entries} files`;
-          this.#report(path, `more than ${limit} would be stored, so nothing of it is: name smaller folders`);
+          this.#report(path, `more than ${limit} would be stored, so the whole path is omitted: specify smaller directories`);
           return false;
         }
         if (stats.isDirectory()) {
           const folder = next;
           const names = await this.#within(readdir(folder));
           if (names.includes('member') && (await this.#isEtcdData(next))) {
-            this.#report(next, "it is a data directory of etcd, which the backup's snapshot replaces", 'skipped');
+            this.#report(next, "it is an etcd data directory, which the backup's snapshot already covers", 'skipped');
             continue;
           }
           below.set(next, { path: next, stats });
@@ -111,7 +113,7 @@ export class FilesReader {
           );
         } else if (stats.isSymbolicLink()) {
           below.set(next, { path: next, stats, target: await this.#within(readlink(next)) });
-          // Without its target, a link that is configured would store nothing.
+          // A configured symlink would store no content without its target.
           if (next === path) waiting.push(await this.#within(realpath(next)));
         } else if (stats.isFile()) below.set(next, { path: next, stats });
         else this.#report(next, `it is ${kindOf(stats)}, which has no content to store`, 'skipped');
@@ -158,7 +160,7 @@ export class FilesReader {
   async #contentOf(path: string): Promise<{ readonly stats: BigIntStats; readonly content: Buffer }> {
     for (let attempt = 1; ; attempt++) {
       if (this.#late.aborted) throw asError(this.#late.reason);
-      // Without these flags, a link or fifo that has just replaced the file would be followed or block.
+      // Without these flags, open would follow a symlink, or block on a FIFO, that has just replaced the file.
       const opening = open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
       const closed = (): Promise<void> => opening.then((handle) => handle.close()).catch(() => undefined);
       try {
@@ -173,7 +175,7 @@ export class FilesReader {
         if (!isSame) this.#report(path, 'it changed while it was read', 'changed');
         return { stats, content };
       } finally {
-        // Closing a file of a silent file system could wait forever.
+        // Closing a file on a hung file system could block forever.
         void closed();
       }
     }
@@ -204,7 +206,7 @@ const REASONS: Readonly<Record<string, string>> = {
   EACCES: 'permission denied',
   EPERM: 'permission denied',
   ELOOP: 'its symbolic links form a loop',
-  ENOTDIR: 'a part of the path is not a folder',
+  ENOTDIR: 'a component of the path is not a directory',
   EIO: 'the disk failed to read it',
 };
 
@@ -230,5 +232,5 @@ function sizeOf(stats: BigIntStats): number {
 function kindOf(stats: BigIntStats): string {
   if (stats.isSocket()) return 'a socket';
   if (stats.isFIFO()) return 'a pipe';
-  return stats.isDirectory() ? 'a folder' : 'a device';
+  return stats.isDirectory() ? 'a directory' : 'a device';
 }

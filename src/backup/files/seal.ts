@@ -1,4 +1,4 @@
-/** Makes the stored object of `backup.files`: a tar archive, compressed and always encrypted. */
+/** Builds the stored object for `backup.files`: a tar archive, compressed and always encrypted. */
 import { createHash } from 'node:crypto';
 import { hostname } from 'node:os';
 import { crc32 } from 'node:zlib';
@@ -12,17 +12,17 @@ import { crcHex } from '../../store/spool-reader.ts';
 import { FilesReader, type FileLook, type FileProblem, type ReadLimits } from './read.ts';
 
 export interface SealedFiles {
-  /** Undefined if there was nothing to store. In memory, because {@link ReadLimits} keep it small. */
+  /** Undefined if there was nothing to store. It is held in memory, because {@link ReadLimits} keep it small. */
   readonly object: { readonly body: Buffer; readonly files: StoredFiles } | undefined;
   readonly problems: readonly FileProblem[];
 }
 
-/** So many characters leave enough room in a manifest. */
+/** Limits the total length of the recorded paths, so that they leave enough space in the manifest. */
 const LONGEST_PATHS = 1024;
 
 /**
  * @param recipients at least one
- * @throws WardenError `config-invalid` for a wrong recipient, or the reason of the signal
+ * @throws WardenError `config-invalid` for an invalid recipient, or the signal's abort reason
  */
 export async function sealFiles(
   paths: readonly string[],

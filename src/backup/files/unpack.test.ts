@@ -29,7 +29,7 @@ function unpack(entries: readonly FileEntry[], force = false, keepSetuid = false
 }
 
 describe('unpacking stored files', () => {
-  test('brings back contents, modes, times and links', async () => {
+  test('restores contents, modes, times and symlinks', async () => {
     const done = await unpack([
       entry('etc/pki', { type: 'folder', mode: 0o500 }),
       entry('etc/pki/ca.key', { mode: 0o440 }),
@@ -61,7 +61,7 @@ describe('unpacking stored files', () => {
     expect(readdirSync(join(folder, 'out'))).toEqual([]);
   });
 
-  test('never writes through links, neither those of the archive nor existing ones', async () => {
+  test('never writes through symlinks, whether they are in the archive or already exist', async () => {
     mkdirSync(join(folder, 'outside'));
     const link = entry('way', { type: 'link', target: join(folder, 'outside') });
     for (const entries of [
@@ -85,30 +85,30 @@ describe('unpacking stored files', () => {
     expect(readdirSync(join(folder, 'out'))).toEqual([]);
   });
 
-  test('a folder in place of a file is never replaced', async () => {
+  test('never replaces a directory with a file', async () => {
     mkdirSync(join(folder, 'out/a'), { recursive: true });
     await expect(unpack([entry('a')], true)).rejects.toMatchObject({ code: 'refused' });
     expect(existsSync(join(folder, 'out/a'))).toBe(true);
   });
 
-  test.runIf(uid === 0)('gives files to their owners', async () => {
+  test.runIf(uid === 0)('restores the owners of files', async () => {
     expect(await unpack([entry('a', { uid: 1234, gid: 4321, mode: 0o1755 })])).toMatchObject({ notOwned: 0 });
     expect(lstatSync(join(folder, 'out/a'))).toMatchObject({ uid: 1234, gid: 4321, mode: 0o101755 });
   });
 
-  test('leaves out setuid and setgid, and names the files', async () => {
+  test('clears setuid and setgid, and reports the affected files', async () => {
     const entries = [entry('sh', { mode: 0o4755 }), entry('team', { type: 'folder', mode: 0o2770 }), entry('plain', { mode: 0o755 })];
     expect(await unpack(entries)).toMatchObject({ withoutSetuid: ['sh', 'team'] });
     const modes = (): number[] => ['sh', 'team', 'plain'].map((name) => lstatSync(join(folder, 'out', name)).mode & 0o7777);
     expect(modes()).toEqual([0o755, 0o770, 0o755]);
   });
 
-  test('keeps them if the user asks for it', async () => {
+  test('keeps setuid and setgid on request', async () => {
     expect(await unpack([entry('sh', { mode: 0o6755 })], false, true)).toMatchObject({ withoutSetuid: [] });
     expect(lstatSync(join(folder, 'out/sh')).mode & 0o7777).toBe(0o6755);
   });
 
-  test.runIf(uid !== 0)('counts files that only root could give to their owners', async () => {
+  test.runIf(uid !== 0)('counts files whose owner only root could restore', async () => {
     const done = await unpack([entry('a', { uid: 0, gid: 0, mode: 0o4755 })], false, true);
     expect(done).toMatchObject({ notOwned: 1, withoutSetuid: ['a'] });
     expect(lstatSync(join(folder, 'out/a')).mode & 0o7777).toBe(0o755);

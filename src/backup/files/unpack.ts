@@ -1,6 +1,6 @@
 /**
- * Writes stored files into a folder, with owner, mode and time. The archive is checked as a whole
- * before the first file is written: it must not lead out of the folder or replace anything.
+ * Writes stored files into a directory, with their owner, mode and modification time. The whole archive is validated
+ * before the first file is written: it must not escape the directory or overwrite anything.
  */
 import { constants } from 'node:fs';
 import { chmod, lchown, lstat, lutimes, mkdir, open, realpath, rename, symlink, unlink } from 'node:fs/promises';
@@ -15,7 +15,7 @@ export type FileEntry = TarEntry & { readonly content: Buffer };
 export interface UnpackOptions {
   /** Replace existing files. */
   readonly force: boolean;
-  /** Keep the bits for setuid and setgid, which let other users run a file with the rights of its owner. */
+  /** Keep the setuid and setgid bits, which let other users run a file with the privileges of its owner. */
   readonly keepSetuid: boolean;
   readonly signal: AbortSignal;
 }
@@ -25,7 +25,7 @@ export interface Unpacked {
   readonly folders: number;
   readonly links: number;
   readonly bytes: number;
-  /** Entries that belong to another owner than stored: only root can give files away. */
+  /** The number of entries whose stored owner could not be restored, because only root can change a file's owner. */
   readonly notOwned: number;
   /** Entries that were stored with setuid or setgid, and have neither now. */
   readonly withoutSetuid: readonly string[];
@@ -35,7 +35,7 @@ const MOST_NAMED = 5;
 
 /**
  * @param entries reads the archive; called twice
- * @throws WardenError `refused` when a name leads out of the folder, or when a file exists and
+ * @throws WardenError `refused` when a name escapes the directory, or when a file exists and
  *   `force` is false
  */
 export async function unpackFiles(
@@ -68,13 +68,13 @@ export async function unpackFiles(
         done.bytes += entry.content.length;
       } else if (entry.type === 'folder') {
         done.folders += 1;
-        // An existing folder keeps its owner and mode.
+        // An existing directory keeps its owner and mode.
         if ((await mkdir(path, { recursive: true, mode: 0o700 })) === undefined) return;
-        // Its files change its time, and its mode may forbid to write them.
+        // Set its attributes last: writing its files changes its time, and its mode may forbid writing them.
         folders.unshift(() => complete(path, entry));
       } else {
         done.links += 1;
-        // No entry can be written through a link that does not exist yet.
+        // Create symlinks last, so that no entry can be written through one.
         links.push(async () => {
           if (force) await unlink(path).catch(ignoreMissing);
           await symlink(entry.target ?? '', path);
@@ -84,7 +84,7 @@ export async function unpackFiles(
       }
     });
   }
-  // A new link changes the time of its folder.
+  // Creating a symlink changes the modification time of its directory.
   for (const step of [...links, ...folders]) await guard('write to', root, step);
   return done;
 }
@@ -96,12 +96,12 @@ async function checkAll(entries: AsyncIterable<FileEntry>, root: string, force: 
   let bytes = 0;
   for await (const { name, type, content } of entries) {
     bytes += content.length;
-    // A few stored bytes can stand for a full disk.
+    // A small compressed archive can expand enough to fill the disk.
     if (bytes > READ_LIMITS.bytes || kinds.size > 2 * READ_LIMITS.entries)
-      throw refusal('the archive holds more than etcd-warden ever stores');
+      throw refusal('the archive is larger than any that etcd-warden stores');
     const parts = name.split('/');
     if (name.includes('\0') || parts.some((part) => part === '' || part === '.' || part === '..'))
-      throw refusal(`the archive contains the name ${JSON.stringify(name)}, which can lead out of the folder`);
+      throw refusal(`the archive contains the name ${JSON.stringify(name)}, which can escape the target directory`);
     const twice = kinds.get(name);
     if (twice !== undefined && (twice !== 'folder' || type !== 'folder'))
       throw refusal(`the archive contains ${JSON.stringify(name)} twice`);
@@ -110,20 +110,23 @@ async function checkAll(entries: AsyncIterable<FileEntry>, root: string, force: 
       const parent = parts.slice(0, depth).join('/');
       const kind = kinds.get(parent) ?? (await kindOf(join(root, parent)));
       if (kind !== undefined && kind !== 'folder')
-        throw refusal(`${join(root, parent)} is no folder, but the backup has files below it`, 'name an empty folder');
+        throw refusal(`${join(root, parent)} is not a directory, but the backup has files below it`, 'specify an empty directory');
       kinds.set(parent, 'folder');
     }
     const found = await kindOf(join(root, name));
     if (found === undefined || (found === 'folder' && type === 'folder')) continue;
     if (found === 'folder' || type === 'folder')
-      throw refusal(`${join(root, name)} is ${found === 'folder' ? 'a' : 'no'} folder, unlike in the backup`, 'name an empty folder');
+      throw refusal(
+        `${join(root, name)} is ${found === 'folder' ? 'a' : 'not a'} directory, unlike in the backup`,
+        'specify an empty directory',
+      );
     present.push(join(root, name));
   }
   if (force || present.length === 0) return;
   const more = present.length > MOST_NAMED ? ` and ${present.length - MOST_NAMED} more` : '';
   throw refusal(
     `these files exist: ${present.slice(0, MOST_NAMED).join(', ')}${more}`,
-    'nothing was written; name an empty folder, or replace them with --force',
+    'nothing was written; specify an empty directory, or overwrite the files with --force',
   );
 }
 
@@ -147,13 +150,13 @@ type Own = (path: string, entry: TarEntry) => Promise<void>;
 const SETUID_OR_SETGID = 0o6000;
 
 /**
- * The owner comes first, because a new owner removes setuid and setgid.
+ * Sets the owner first, because changing the owner clears setuid and setgid.
  * @returns whether the path has the stored mode
  */
 async function finish(path: string, entry: TarEntry, own: Own, keepSetuid: boolean): Promise<boolean> {
   await own(path, entry);
   const { uid, gid } = await lstat(path);
-  // Without the right owner, these two bits would give rights to the wrong user.
+  // With the wrong owner, these two bits would grant the privileges of the wrong user.
   const keeps = keepSetuid && uid === entry.uid && gid === entry.gid;
   await chmod(path, keeps ? entry.mode : entry.mode & ~SETUID_OR_SETGID);
   await lutimes(path, secondsOf(entry), secondsOf(entry));

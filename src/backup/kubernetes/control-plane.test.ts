@@ -10,7 +10,7 @@ function found(files: Readonly<Record<string, string | Buffer>>): string[] {
 }
 
 describe('the encryption configuration among stored files', () => {
-  test('is found by its content, also if Windows saved it', () => {
+  test('is detected by its content, even if it was saved on Windows', () => {
     expect(found({ '/etc/kubernetes/admin.conf': 'kind: Config', '/etc/kubernetes/enc/enc.yaml': CONFIGURATION })).toEqual([
       '/etc/kubernetes/enc/enc.yaml',
     ]);
@@ -20,10 +20,10 @@ describe('the encryption configuration among stored files', () => {
 
   test.each([
     ['    - --encryption-provider-config=/etc/kubernetes/enc/enc.yaml', '/etc/kubernetes/enc/enc.yaml'],
-    // The path in the container differs from that on the machine.
+    // The path in the container differs from the path on the host.
     ['    - "--encryption-provider-config=/config/enc.yaml"', '/etc/kubernetes/enc/enc.yaml'],
     ['kube-apiserver-arg: ["encryption-provider-config=/etc/kubernetes/enc/enc.yaml"]', '/etc/kubernetes/enc/enc.yaml'],
-  ])('is the one that the API server names: %s', (flag, path) => {
+  ])('is the one that the API server references: %s', (flag, path) => {
     const copies = { '/etc/kubernetes/enc/enc.old': CONFIGURATION, [path]: CONFIGURATION };
     expect(found({ '/etc/kubernetes/manifests/kube-apiserver.yaml': flag, ...copies })).toEqual([path]);
     expect(found(copies)).toHaveLength(2);

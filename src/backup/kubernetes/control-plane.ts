@@ -1,6 +1,6 @@
 /**
- * Finds what an API server needs among the files that are stored with a backup. Stored files are encrypted, so later is too late. The
- * contents stay in the memory of this process.
+ * Finds the files that an API server needs among those stored with a backup. This must happen while they are read,
+ * because stored files are encrypted. The contents never leave the memory of this process.
  */
 import { toUtf8 } from '../../config/files.ts';
 import { mayBeConfiguration } from '../../kubernetes/encryption/configuration.ts';
@@ -10,19 +10,19 @@ interface SeenFile {
   readonly text: string;
 }
 
-/** Manifests, certificates and configurations are shorter. */
+/** Pod manifests, certificates and configuration files are smaller than this. */
 const LONGEST = 2 ** 20;
-/** kubeadm, then RKE2 and k3s. `pki/etcd/ca.crt` is another CA. */
+/** Matches the paths of kubeadm, then those of RKE2 and k3s. `pki/etcd/ca.crt` is a different CA. */
 const CA = /\/pki\/ca\.crt$|\/server\/tls\/server-ca\.crt$/;
 const ACCOUNT_KEY = /\/pki\/sa\.(?:pub|key)$|\/server\/tls\/service(?:\.current)?\.key$/;
-/** In the manifest of a static Pod, or the configuration of RKE2 and k3s. */
+/** Matches the flag in a static Pod manifest, or in the RKE2 or k3s configuration. */
 const FLAG = /encryption-provider-config[=:]\s*["']?([^\s"',]+)/;
 
 export class ControlPlaneFiles {
   readonly authorities: SeenFile[] = [];
   readonly accountKeys: SeenFile[] = [];
   readonly #configurations: SeenFile[] = [];
-  /** Where API servers expect their configuration. In a container, the path can be another one. */
+  /** The paths at which API servers expect their configuration. A path in a container can differ from the host path. */
   readonly #named = new Set<string>();
   readonly #paths = new Set<string>();
 
@@ -43,8 +43,8 @@ export class ControlPlaneFiles {
   }
 
   /**
-   * Copies of older configurations often lie beside the real one.
-   * @returns several if nothing tells which one the API server uses
+   * Returns the encryption configuration in use. Copies of older configurations are often next to it.
+   * @returns several if it cannot be determined which one the API server uses
    */
   configurations(): readonly SeenFile[] {
     const all = this.#configurations;

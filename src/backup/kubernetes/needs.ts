@@ -1,7 +1,7 @@
 /**
- * Finds out, while a backup is taken, whether a new control plane could read it: tries the keys of the API server on the encrypted values,
- * and compares stored certificates and keys with the data. Decrypted values stay in the memory of this process. A failure here never fails
- * the backup.
+ * Checks during a backup whether a new control plane could read it: tries the API server's encryption keys on the
+ * encrypted values, and compares stored certificates and keys with the data. Decrypted values never leave the memory of
+ * this process. A failure here never fails the backup.
  */
 import { hostname } from 'node:os';
 import { collectGarbage } from '../../archive/free-memory.ts';
@@ -42,17 +42,17 @@ interface FoundConfiguration {
 }
 
 const CONFIGURATION_LIMITS = { bytes: 2 ** 20, entries: 10, ms: 10_000 };
-/** In each namespace, with the CA that Pods trust. */
+/** This ConfigMap exists in every namespace and holds the CA that Pods trust. */
 const ROOT_CA = Buffer.from('/kube-root-ca.crt');
 const TOKEN = Buffer.from('kubernetes.io/service-account-token');
-/** The newest tokens. Older ones may have lost their key. */
+/** Only the newest tokens are checked, because the signing key of older ones may be gone. */
 const MOST_TOKENS = 5;
-/** Frames that were decompressed live long enough to need a full collection, which takes some 15 ms. */
+/** Decompressed frames live long enough to need a full garbage collection, which takes about 15 ms. */
 const GARBAGE_BYTES = 24 * 2 ** 20;
-/** In warnings. `show` has all. */
+/** Limits the problems listed in a warning. `show` lists all of them. */
 const MOST_NAMED = 3;
 
-/** @returns undefined if there is nothing to say. Throws only when the signal aborts */
+/** @returns undefined if there is nothing to report. Throws only when the signal aborts */
 export async function findNeeds(
   attempt: Pick<AttemptResult, 'examined' | 'file'>,
   setting: NeedsSetting,
@@ -68,30 +68,30 @@ export async function findNeeds(
       warn('encryption-key-missing', `a restored API server could not read all data: ${faults.slice(0, MOST_NAMED).join('; ')}${more}`);
     for (const { path, what, outcome } of needs?.files ?? [])
       if (outcome === 'other') warn('files-of-other-cluster', `${path} is stored with the backup, but ${DIFFERENCE[what]}`);
-    if (needs?.untried !== undefined) warn('encryption-keys-untried', `the keys of encrypted values were not tried: ${needs.untried}`);
+    if (needs?.untried !== undefined) warn('encryption-keys-untried', `the encryption keys were not tested: ${needs.untried}`);
     return needs;
   } catch (error) {
     context.signal.throwIfAborted();
     const untried = asError(error).message;
-    warn('encryption-keys-untried', `the keys of encrypted values were not tried: ${untried}`);
+    warn('encryption-keys-untried', `the encryption keys were not tested: ${untried}`);
     return { untried };
   }
 }
 
 const DIFFERENCE: Readonly<Record<ComparedFile['what'], string>> = {
-  ca: 'the cluster has another CA',
-  'service-account-key': 'another key has signed the tokens of the cluster',
+  ca: 'the cluster has a different CA',
+  'service-account-key': "a different key signed the cluster's service account tokens",
 };
 
 async function examine(examined: Examined, file: AttemptResult['file'], setting: NeedsSetting): Promise<KubernetesNeeds | undefined> {
   const { cluster, files, scratchFolder, context } = setting;
   const { signal } = context;
   const { where, configuration, untried } = await findConfiguration(setting);
-  // A file that the user has named matters in any case.
+  // A problem with a file that the user configured explicitly is always reported.
   const unread = untried === undefined || cluster.kubernetes.encryptionConfig === undefined ? undefined : { untried };
   const hasFiles = files !== undefined && files.authorities.length + files.accountKeys.length > 0;
   if (!examined.sealed && !(configuration !== undefined && encrypts(configuration)) && !hasFiles) return unread;
-  context.progress({ step: 'check', message: 'trying the encryption keys of the API server' });
+  context.progress({ step: 'check', message: "testing the API server's encryption keys" });
   const trial = new KeyTrial(configuration);
   const comparison = new FileComparison(files);
   let garbage = 0;
@@ -108,7 +108,7 @@ async function examine(examined: Examined, file: AttemptResult['file'], setting:
     {
       read: async (offset, length) => Buffer.from(await file.read(offset, length, signal)),
       done: (bytes) => {
-        // Reading them also took decompressed frames.
+        // Reading these bytes also allocated decompressed frames.
         free(2 * bytes.length);
         release(bytes);
       },
@@ -123,7 +123,7 @@ async function examine(examined: Examined, file: AttemptResult['file'], setting:
   );
   const keys = shortened(trial.end(), MAX_NEEDED_KEYS);
   const compared = comparison.end();
-  // Values of KMS need no key of the file.
+  // Values encrypted with KMS need no key from the configuration file.
   const isUntried = configuration === undefined && keys.some(({ provider }) => !provider.startsWith('kms'));
   if (keys.length === 0 && compared.length === 0) return unread;
   return {
@@ -142,18 +142,21 @@ async function findConfiguration({ cluster, files, context }: NeedsSetting): Pro
   if (first === undefined) return {};
   if (other !== undefined && found.some(({ text }) => text !== first.text))
     return {
-      untried: `${first.path} and ${other.path} are both encryption configurations: name that of the API server in kubernetes.encryptionConfig`,
+      untried: `${first.path} and ${other.path} are both encryption configurations: set the one that the API server uses in kubernetes.encryptionConfig`,
     };
   try {
     const configuration = parseConfiguration(first.text);
     const stored = files?.isStored(first.path) === true ? 'yes' : 'no';
     return { where: { host: hostname(), path: path ?? first.path, stored }, configuration };
   } catch (error) {
-    return { untried: `${first.path} is no encryption configuration: ${asError(error).message}` };
+    return { untried: `${first.path} is not a valid encryption configuration: ${asError(error).message}` };
   }
 }
 
-/** A file system that never answers must not stop the backup. @returns why the file cannot be read */
+/**
+ * Reads with a timeout, because a hung file system must not block the backup.
+ * @returns the file, or the reason why it cannot be read
+ */
 async function readConfigured(
   path: string,
   signal: AbortSignal,
@@ -164,11 +167,11 @@ async function readConfigured(
   );
   for await (const _ of reader.read([path]));
   if (found.length === 1) return found;
-  const reason = reader.problems[0]?.reason ?? 'it is no file';
+  const reason = reader.problems[0]?.reason ?? 'it is not a regular file';
   return `${path} cannot be read: ${reason}`;
 }
 
-/** Compares files of the control plane with what the cluster published. */
+/** Compares the control plane files with what the cluster has published. */
 class FileComparison {
   readonly #files: ControlPlaneFiles | undefined;
   #rootCa: Buffer | undefined;
@@ -210,7 +213,7 @@ class FileComparison {
   }
 }
 
-/** The field `data` of a ConfigMap or Secret. */
+/** Returns the `data` field of a ConfigMap or Secret. */
 function dataOf(plain: Buffer): Readonly<Record<string, string | undefined>> {
   const stored = decodeStored(plain);
   const data = stored === undefined || stored.sealed !== undefined ? undefined : stored.data['data'];

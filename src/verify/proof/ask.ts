@@ -1,6 +1,6 @@
 /**
- * Asks members for their hash, one at a time. A member applies no writes meanwhile, so two of them
- * could cost the cluster its majority.
+ * Requests HashKV from members, one at a time. HashKV blocks writes on the member, so two concurrent requests could
+ * cost the cluster its quorum.
  */
 import type { JobContext } from '../../context.ts';
 import { asError, errorDetails } from '../../errors.ts';
@@ -22,7 +22,7 @@ export interface AskFailure {
 
 export interface AskOptions {
   readonly access: ClusterAccess;
-  /** Longest wait for one answer, in ms. */
+  /** The timeout for one response, in ms. */
   readonly timeoutMs: number;
   readonly context: Pick<JobContext, 'signal' | 'logger' | 'progress'>;
 }
@@ -30,17 +30,17 @@ export interface AskOptions {
 export interface Asked {
   readonly answers: readonly Answer[];
   readonly failures: readonly AskFailure[];
-  /** Ask no other member: one may still hash, or all would refuse for the same reason. */
+  /** Query no further member: one may still be hashing, or all would reject the request for the same reason. */
   readonly ended: boolean;
 }
 
 export const NOT_ASKED: Asked = { answers: [], failures: [], ended: false };
 
-/** All members refuse for these reasons. */
+/** Every member would reject the request with these errors. */
 const SAME_EVERYWHERE: ReadonlySet<string> = new Set(['revision-compacted', 'permission-denied', 'login-failed', 'login-needs-quorum']);
 
 /**
- * Asks in the order of the plan until one member has answered, and those that are due in any case.
+ * Queries members in plan order until one has responded. Members that are due are queried regardless.
  * @throws only when the signal aborts
  */
 export async function askByPlan(plan: Extract<ProofPlan, { kind: 'ask' }>, revision: bigint, options: AskOptions): Promise<Asked> {
@@ -61,13 +61,13 @@ export async function askOne(prover: Prover, revision: bigint, options: AskOptio
     const hash = await askHash(options.access, status, { label, revision, predictedMs, timeoutMs, step: 'prove' }, options.context);
     logger.info(
       { member: label, role: status.role, revision: String(revision), tookMs: Math.round(hash.tookMs), predictedMs },
-      'a member has hashed its records',
+      'a member computed its hash',
     );
     return { ...NOT_ASKED, answers: [{ prover, hash }] };
   } catch (error) {
     signal.throwIfAborted();
     const { code, message } = errorDetails(error);
-    logger.warn({ member: label, code, err: asError(error) }, 'a member gave no hash');
+    logger.warn({ member: label, code, err: asError(error) }, 'failed to get the hash of a member');
     const failure = { prover, code: code === 'revision-future' ? 'lagging' : code, message };
     return { answers: [], failures: [failure], ended: code === 'timeout' || SAME_EVERYWHERE.has(code) };
   }

@@ -1,7 +1,7 @@
 /**
- * Proves backups later, if that was impossible when they were taken: the pause would have been too
- * long, no follower answered, or a member was behind. This works until the cluster compacts the
- * revision of the backup. The proof becomes a check beside the backup.
+ * Proves backups that could not be proved when they were taken, because the write stall would have been too long, no
+ * follower responded, or a member was lagging. This works until the cluster compacts the backup's revision. The proof
+ * is stored as a check next to the backup.
  */
 import { identityFor } from '../../archive/identity.ts';
 import { createScratch } from '../../archive/scratch.ts';
@@ -48,8 +48,8 @@ interface Line {
 }
 
 /**
- * Holds the lock of the cluster, so that no snapshot and no defragmentation runs meanwhile.
- * @throws WardenError `locked`, or why no member answers
+ * Holds the cluster lock, so that no snapshot or defragmentation runs concurrently.
+ * @throws WardenError `locked`, or the reason why no member responds
  */
 export async function proveCluster(stores: readonly Store[], cluster: ClusterConfig, context: JobContext): Promise<ProveResult> {
   const access = accessOf(cluster);
@@ -104,15 +104,16 @@ async function proveBackup(backup: Backup, run: Run): Promise<Line> {
   const { view, identities, context, judging } = run;
   const waits = (code: string, reason: string): Line => ({ id, outcome: 'waiting', code, reason });
   const isEncrypted = manifest.stored.encryption === 'age';
-  if (manifest.clusterId !== hex(view.clusterId)) return waits('refused', 'the backup is of another cluster than the one that answers');
+  if (manifest.clusterId !== hex(view.clusterId))
+    return waits('refused', 'the backup belongs to a different cluster than the one that responds');
   if (isEncrypted && identities === undefined) return waits('key-missing', 'the backup is encrypted, and no identity is configured');
   const store = run.stores.find(({ name }) => isWhole(backup, name));
-  if (store === undefined) return waits('object-missing', 'no store that answers has the backup');
+  if (store === undefined) return waits('object-missing', 'no reachable store has the backup');
   const plan = await planNow({ ...run, keys: manifest.keyCount ?? 0, source: manifest.member?.name });
   if (plan.kind === 'refused') return waits(plan.code, plan.reason);
   const asked = await askByPlan(plan, BigInt(manifest.revision), judging);
   const failure = asked.failures[0];
-  if (asked.answers.length === 0) return waits(failure?.code ?? 'unreachable', failure?.message ?? 'no member answers');
+  if (asked.answers.length === 0) return waits(failure?.code ?? 'unreachable', failure?.message ?? 'no member responds');
   try {
     const scratch = createScratch(scratchFolder(context.config), { encrypted: isEncrypted });
     const isBalanced = statusesOf(view).some(({ balanced }) => balanced === true);
@@ -120,14 +121,14 @@ async function proveBackup(backup: Backup, run: Run): Promise<Line> {
     const verdict = await examineCopy(backup, store, identities, context, (examined, file) => {
       const { revision } = examined.head;
       if (String(revision) !== manifest.revision)
-        throw new WardenError('verification-failed', `${id} has revision ${revision}, but its manifest says ${manifest.revision}`);
+        throw new WardenError('verification-failed', `${id} has revision ${revision}, but its manifest records ${manifest.revision}`);
       return judge(subjectOf(examined, file, scratch, view, source), plan, asked, judging);
     });
     return await recordVerdict(id, store, verdict, run);
   } catch (error) {
     context.signal.throwIfAborted();
     const { code, message } = errorDetails(error);
-    context.logger.error({ id, store: store.name, err: asError(error) }, 'the backup could not be compared with the cluster');
+    context.logger.error({ id, store: store.name, err: asError(error) }, 'failed to compare the backup with the cluster');
     return waits(code, message);
   }
 }

@@ -5,9 +5,9 @@ import { LINEAGE_ONE, LINEAGE_TWO, sampleManifest } from '../../../test/support/
 import { expectedKeys, proofHistory, provable } from './history.ts';
 
 const proof: Proof = { revision: '41', compactRevision: '12', hash: 7, members: ['m2'], tookMs: 40, bytes: 1_000 };
-const disagreement = { members: ['m3'], reason: 'm3 has other data than m2' };
+const disagreement = { members: ['m3'], reason: 'm3 has different data than m2' };
 
-/** The hour is the time of the backup and part of its id. */
+/** The hour sets the time of the backup and is part of its ID. */
 function backup(hour: number, fields: Partial<Manifest> = {}, later: Partial<Backup> = {}): Backup {
   const manifest = sampleManifest({ time: `2026-11-22T${String(hour).padStart(2, '0')}:00:00.000Z`, ...fields });
   const copy = { store: 'local', manifest: 'present', data: 'present', check: undefined, soundMs: {}, verified: true } as const;
@@ -28,7 +28,7 @@ function backup(hour: number, fields: Partial<Manifest> = {}, later: Partial<Bac
   };
 }
 
-describe('the history of proofs', () => {
+describe('the proof history', () => {
   test('contains all compared members and times of this lineage only', () => {
     const backups = [
       backup(1, { lineage: LINEAGE_TWO, proof }),
@@ -85,7 +85,7 @@ describe('backups that can still be proved', () => {
     expect(ids(backup(1, { ...newer, storageVersion: '3.8.0' }), backup(2, { ...newer, storageVersion: '3.7.0' }))).toEqual(['at-2']);
   });
 
-  test('include no backup of another lineage, no suspect, proved or missing one, and none from before proofs', () => {
+  test('exclude backups of a different lineage, suspect, proved or missing backups, and backups that predate proofs', () => {
     const copy = { store: 'local', manifest: 'present', data: 'missing', check: undefined, soundMs: {}, verified: false } as const;
     expect(
       ids(

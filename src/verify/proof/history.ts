@@ -1,6 +1,6 @@
 /**
- * What stored backups tell about proofs: which members were asked, how long they took, which ones
- * disagree, and what has no proof yet.
+ * Derives the proof history from the stored backups: which members were queried, how long they took, which members
+ * disagree, and which backups have no proof yet.
  */
 import { isWhole } from '../../catalog/copies.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
@@ -14,13 +14,13 @@ export interface ProofHistory {
   readonly proofs: readonly PastProof[];
   /** Time of the oldest backup of this lineage. */
   readonly sinceMs: number | undefined;
-  /** While members disagree. */
+  /** Set while members disagree. */
   readonly disagreement: Manifest['disagreement'] | undefined;
 }
 
 export function proofHistory(catalog: Pick<Catalog, 'backups'>, lineage: string | undefined): ProofHistory {
   const backups = catalog.backups.filter(({ manifest }) => manifest.lineage === lineage);
-  // Members that disagree are asked each time, so the newest comparison is up to date.
+  // Members that disagree are queried every time, so the newest comparison is up to date.
   const last = backups.findLast(({ manifest }) => manifest.proof !== undefined || manifest.disagreement !== undefined);
   const found = last?.manifest.disagreement;
   const wrong = last?.difference?.wrong;
@@ -35,16 +35,16 @@ function pastProof({ timeMs, manifest, proof }: Backup): PastProof[] {
   return [{ timeMs, members, tookMs: proof?.tookMs, bytes: proof?.bytes, keyCount: manifest.keyCount ?? 0 }];
 }
 
-/** What a file shows about its keys before they are counted. */
+/** What is known about the keys of a snapshot before they are counted. */
 export interface Keys {
-  /** An upper bound of the keys since a revision. Records in free pages count too. */
+  /** An upper bound on the number of keys written since a revision. Records in free pages count too. */
   since(revision: bigint): number;
   readonly bytes: number;
 }
 
 /**
- * Estimates the number of keys: those of the newest backup that counted them, and new ones since.
- * @param inUse bytes of the file without free pages
+ * Estimates the number of keys: the count of the newest backup that has one, plus the keys written since.
+ * @param inUse the size of the file without free pages
  */
 export function expectedKeys({ backups }: Pick<Catalog, 'backups'>, lineage: string | undefined, keys: Keys, inUse: number): number {
   const last = backups.findLast(({ manifest }) => manifest.lineage === lineage && manifest.keyCount !== undefined)?.manifest;
@@ -52,7 +52,7 @@ export function expectedKeys({ backups }: Pick<Catalog, 'backups'>, lineage: str
   return (last?.keyCount ?? 0) + Math.round(since * Math.min(1, inUse / Math.max(1, keys.bytes)));
 }
 
-/** With these reasons, a backup never gets a proof. */
+/** A backup that is unproved for one of these reasons can never be proved. */
 const FINAL: ReadonlySet<string> = new Set(['disabled', 'damaged', 'differs', 'imported', 'revision-compacted']);
 /** The revisions of older backups are probably compacted. */
 const NEWEST = 3;
@@ -64,7 +64,7 @@ export function provable(catalog: Pick<Catalog, 'backups'>, lineage: string | un
       const { manifest, proof, suspect, copies } = backup;
       const { unproved } = manifest;
       const isOpen = proof === undefined && suspect === undefined && unproved !== undefined && !FINAL.has(unproved.code);
-      // The recorded code does not count: this version may know the schema.
+      // Ignore the recorded code, because this version may know the schema.
       const isKnown = unprovableSchema(manifest) === undefined;
       return manifest.lineage === lineage && isOpen && isKnown && copies.some(({ store }) => isWhole(backup, store));
     })
@@ -73,8 +73,7 @@ export function provable(catalog: Pick<Catalog, 'backups'>, lineage: string | un
 }
 
 /**
- * A later etcd may compute HashKV in another way, and the difference would look like damage. So its
- * members are not asked.
+ * A newer etcd may compute HashKV differently, and the mismatch would look like damage. So its members are not queried.
  * @returns undefined if the schema is known
  */
 export function unprovableSchema(found: Versioned): { readonly code: string; readonly reason: string } | undefined {

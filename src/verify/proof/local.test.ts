@@ -10,7 +10,7 @@ import type { Scratch } from '../../mvcc/scratch.ts';
 import { examinedHash } from './local.ts';
 
 const signal = new AbortController().signal;
-const noScratch: Scratch = { create: () => Promise.reject(new Error('nothing here is so large')) };
+const noScratch: Scratch = { create: () => Promise.reject(new Error('the test data needs no scratch file')) };
 
 /** Key `k`, created at revision 2. */
 const record = (revision: number): readonly [Buffer, Buffer] => [
@@ -23,7 +23,7 @@ function fileWith(...revisions: readonly number[]): RandomAccess {
   return { size: bytes.length, read: (offset, length) => Promise.resolve(bytes.subarray(offset, offset + length)) };
 }
 
-test('a hash is computed once for each compact revision, and the second one from the records', async () => {
+test('a hash is computed once for each compact revision, and the second computation uses the records', async () => {
   let computed = 0;
   const examined = { hashKv: async () => ++computed } as unknown as Examined;
   const file = fileWith(2, 3, 4);

@@ -1,4 +1,4 @@
-/** Computes HashKV of the snapshot itself, to compare it with the answers of members. */
+/** Computes HashKV of the snapshot itself, for comparison with the hashes that members report. */
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import type { ClusterView } from '../../etcd/types.ts';
@@ -30,7 +30,7 @@ export function examinedHash(examined: Examined, file: RandomAccess, scratch: Sc
   };
 }
 
-/** Reads all records again. An interrupted compaction can leave more records than the file says. */
+/** Re-reads all records. An interrupted compaction can leave more records than the file's metadata indicates. */
 async function hashRecords(file: RandomAccess, compactRevision: bigint, scratch: Scratch, signal: AbortSignal): Promise<number> {
   const db = await openBolt(file, signal);
   const { revision } = await readHead(db, signal);

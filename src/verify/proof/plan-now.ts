@@ -1,4 +1,4 @@
-/** Plans a proof from the present state of the members and from earlier proofs. */
+/** Plans a proof from the current state of the members and from earlier proofs. */
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { windowAt } from '../../config/window.ts';
@@ -15,9 +15,9 @@ export interface PlanSetting {
   readonly view: ClusterView;
   readonly catalog: Catalog;
   readonly lineage: string | undefined;
-  /** The number of keys, or what the file shows before they are counted. */
+  /** The number of keys, or the input for an estimate if they have not been counted yet. */
   readonly keys: number | Keys;
-  /** Name of the member that gave the data. */
+  /** The name of the member that streamed the snapshot. */
   readonly source?: string | undefined;
   readonly context: JobContext;
 }
@@ -41,7 +41,10 @@ export async function planNow({ cluster, access, view, catalog, lineage, keys, s
   });
 }
 
-/** Asks again: one may be down since, or lead. @throws only when the signal aborts */
+/**
+ * Queries the members again, because one may have gone down or become the leader since.
+ * @throws only when the signal aborts
+ */
 export async function freshStatuses(access: ClusterAccess, view: ClusterView, signal: AbortSignal): Promise<MemberStatus[]> {
   const fresh = await Promise.all(statusesOf(view).map((status) => freshStatus(access, status, signal)));
   return fresh.flat();

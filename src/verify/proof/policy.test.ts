@@ -34,7 +34,7 @@ function member(name: string, changes: Partial<MemberStatus> = {}): MemberStatus
 const leader = member('m1', { role: 'leader' });
 const three = [leader, member('m2'), member('m3')];
 
-/** How long a usual member takes for 1 GB with this many keys. */
+/** How long a typical member takes to hash 1 GB with few keys. */
 const GB_MS = ordinaryMs(GB, 0);
 
 function proved(hoursAgo: number, members: readonly string[], took?: { tookMs: number; bytes: number; keyCount?: number }): PastProof {
@@ -57,35 +57,35 @@ function plan(changes: Partial<ProofCircumstances> = {}): { order: string[]; due
   return { order: made.order.map(({ label }) => label), due: [...made.due], predictedMs: made.predictedMs };
 }
 
-describe('the members to ask', () => {
-  test('the one that gave the data comes after all others, because it would only confirm itself', () => {
+describe('the members to query', () => {
+  test('the source of the snapshot comes last, because it would only confirm its own data', () => {
     expect(plan({ source: 'm2' }).order).toEqual(['m3', 'm1', 'm2']);
     expect(plan({ source: 'm1' }).order).toEqual(['m2', 'm3', 'm1']);
   });
 
-  test('a follower comes first, and the leader only if no other member answers', () => {
+  test('a follower comes first, and the leader only if no other member responds', () => {
     expect(plan()).toEqual({ order: ['m2', 'm3', 'm1'], due: [], predictedMs: GB_MS });
   });
 
-  test('the follower that was asked longest ago, or never, comes first', () => {
+  test('the follower that was queried longest ago, or never, comes first', () => {
     const history = [proved(3, ['m2']), proved(2, ['m3'])];
     expect(plan({ history, sinceMs: NOW - 3 * HOUR }).order).toEqual(['m2', 'm3', 'm1']);
     expect(plan({ history: [proved(2, ['m2'])], sinceMs: NOW - 2 * HOUR }).order).toEqual(['m3', 'm2', 'm1']);
   });
 
-  test('every member that was not asked for a day is due, the leader last', () => {
+  test('every member that was not queried for a day is due, the leader last', () => {
     const history = [proved(30, ['m3']), proved(25, ['m2']), proved(1, ['m3'])];
     expect(plan({ history, sinceMs: NOW - 30 * HOUR })).toMatchObject({ order: ['m2', 'm3', 'm1'], due: ['m2', 'm1'] });
     expect(plan({ history, sinceMs: NOW - 30 * HOUR, config: { members: 'follower', allEveryMs: 0, maxStallMs: 2_000 } }).due).toEqual([]);
   });
 
-  test('on the first backup no member is due, and a day later every one is', () => {
+  test('on the first backup no member is due, and a day later every member is', () => {
     expect(plan({ sinceMs: undefined }).due).toEqual([]);
     expect(plan({ sinceMs: NOW - DAY + 1 }).due).toEqual([]);
     expect(plan({ sinceMs: NOW - DAY }).due).toEqual(['m2', 'm3', 'm1']);
   });
 
-  test('all members are asked if configured, and those that disagreed until they agree', () => {
+  test('all members are queried if configured, and members that disagreed are queried until they agree', () => {
     expect(plan({ config: { members: 'all', allEveryMs: 0, maxStallMs: 2_000 } }).due).toEqual(['m2', 'm3', 'm1']);
     expect(plan({ doubted: ['m1'] })).toMatchObject({ order: ['m2', 'm3', 'm1'], due: ['m1'] });
   });
@@ -95,27 +95,27 @@ describe('the members to ask', () => {
     expect(plan({ statuses }).order).toEqual(['m3', 'm2', 'm1']);
   });
 
-  test('learners are never asked, a single member is, and a member without a name has its id as label', () => {
+  test('learners are never queried, a single member is, and a member without a name is labeled with its ID', () => {
     expect(plan({ statuses: [leader, member('m2', { role: 'learner' })] }).order).toEqual(['m1']);
     expect(plan({ statuses: [member('m1', { role: 'leader', name: '', memberId: 255n })] }).order).toEqual(['ff']);
     expect(() => plan({ statuses: [member('m2', { role: 'learner' })] })).toThrow('no-voter');
   });
 });
 
-describe('the predicted pause', () => {
-  test('depends on the bytes in use, the number of keys, and the speed of earlier answers', () => {
+describe('the predicted write stall', () => {
+  test('depends on the bytes in use, the number of keys, and the speed of earlier responses', () => {
     expect(plan({ keyCount: 1_000_000 }).predictedMs).toBe(Math.round(ordinaryMs(GB, 1_000_000)));
     expect(plan({ history: [proved(1, ['m3'], { tookMs: 3 * GB_MS, bytes: GB })] }).predictedMs).toBe(3 * GB_MS);
   });
 
-  test('is long for a million small keys, and then no member is asked', () => {
+  test('is long for a million small keys, and then no member is queried', () => {
     const statuses = three.map((status) => ({ ...status, dbSizeInUse: 90e6 }));
     const config = { members: 'follower', allEveryMs: DAY, maxStallMs: 500 } as const;
     expect(plan({ statuses, config }).order).toEqual(['m2', 'm3', 'm1']);
     expect(() => plan({ statuses, config, keyCount: 1_000_000 })).toThrow('stall-too-long');
   });
 
-  test('is the longest of all members to ask', () => {
+  test('is the longest of all members to query', () => {
     const statuses = [leader, member('m2'), member('m3', { dbSizeInUse: 3 * GB })];
     expect(plan({ statuses }).predictedMs).toBe(GB_MS);
     expect(plan({ statuses, doubted: ['m3'] }).predictedMs).toBe(3 * GB_MS);
@@ -142,11 +142,11 @@ describe('the predicted pause', () => {
     });
   });
 
-  test('excludes a single member that would pause too long', () => {
+  test('excludes an individual member that would stall too long', () => {
     expect(plan({ statuses: [leader, member('m2', { dbSizeInUse: 20 * GB }), member('m3')] }).order).toEqual(['m3', 'm1']);
   });
 
-  test('prevents a proof only after two slow answers: the first may come from a cold disk', () => {
+  test('prevents a proof only after two slow responses, because the first may come from a cold disk', () => {
     const slow = (hoursAgo: number): PastProof => proved(hoursAgo, ['m3'], { tookMs: 16 * GB_MS, bytes: GB });
     const quick = (hoursAgo: number): PastProof => proved(hoursAgo, ['m3'], { tookMs: GB_MS, bytes: GB });
     expect(plan({ history: [slow(1)] })).toMatchObject({ order: ['m2', 'm3', 'm1'], predictedMs: 16 * GB_MS });
@@ -155,7 +155,7 @@ describe('the predicted pause', () => {
     expect(() => plan({ history: [slow(3), quick(2), slow(1), slow(0)] })).toThrow('stall-too-long');
   });
 
-  test('ignores one slow answer, and small or old ones', () => {
+  test('ignores a single slow response, and samples that are small or old', () => {
     const answers = [1, 1, 30, 1, 1].map((factor, index) => proved(5 - index, ['m2'], { tookMs: GB_MS * factor, bytes: GB }));
     expect(learnedPace(answers, NOW)).toBe(1);
     expect(learnedPace([proved(1, ['m2'], { tookMs: 10_000, bytes: 1_000 })], NOW)).toBe(1);

@@ -1,9 +1,8 @@
 /**
- * Chooses the members to ask for a proof. A member that computes HashKV reads all its data and
- * applies no writes meanwhile (0.47 s for 1 GB in memory, measured on 3.6.16). While the leader
- * does it, no lease is renewed in the whole cluster. So one follower is asked each time, in turns,
- * and every member once in a while, the leader last. No member is asked if that takes longer than
- * allowed.
+ * Chooses the members to query for a proof. HashKV reads all data and blocks writes on the member (0.47 s for 1 GB in
+ * memory, measured on 3.6.16). While the leader computes it, no lease is renewed anywhere in the cluster. So each proof
+ * queries one follower, in rotation, and occasionally every member, the leader last. A member is not queried if the
+ * write stall would exceed the limit.
  */
 import type { ProofConfig } from '../../config/types.ts';
 import { formatDurationShort } from '../../config/units.ts';
@@ -11,11 +10,11 @@ import { hex } from '../../etcd/ids.ts';
 import { ordinaryMs } from '../../etcd/member-hash.ts';
 import type { MemberStatus } from '../../etcd/types.ts';
 
-/** A shorter hash mostly measures the network. */
+/** The duration of a shorter hash mostly reflects network latency. */
 const SHORTEST_MS = 30;
-/** The median of these counts, so that one slow disk read does not prevent the next proof. */
+/** The median of this many proofs is used, so that one slow disk read does not prevent the next proof. */
 const NEWEST = 5;
-/** Older proofs do not count. Otherwise a slow one could prevent all later proofs forever. */
+/** Older proofs are ignored. Otherwise a slow proof could prevent all later proofs forever. */
 const REMEMBERED_MS = 7 * 24 * 3_600_000;
 
 export interface PastProof {
@@ -28,27 +27,27 @@ export interface PastProof {
 
 export interface ProofCircumstances {
   readonly statuses: readonly MemberStatus[];
-  /** Estimate for each member. */
+  /** The estimated number of keys on each member. */
   readonly keyCount: number;
   /** Oldest first. */
   readonly history: readonly PastProof[];
-  /** Time of the oldest backup. A member that was not asked since then may be due. */
+  /** Time of the oldest backup. A member that was not queried since then may be due. */
   readonly sinceMs: number | undefined;
-  /** Members that disagreed last time. They are asked each time until they agree. */
+  /** Members that disagreed last time. They are queried every time until they agree. */
   readonly doubted: readonly string[];
-  /** Gave the data, so it comes last: it would only confirm itself. */
+  /** The member that streamed the snapshot. It comes last, because it would only confirm its own data. */
   readonly source?: string | undefined;
   readonly config: Pick<ProofConfig, 'members' | 'allEveryMs' | 'maxStallMs'>;
   readonly nowMs: number;
-  /** `maxStallMs` does not count now. */
+  /** Whether the proof window is open, in which case `maxStallMs` does not apply. */
   readonly inWindow: boolean;
 }
 
 export interface Prover {
-  /** Name, or id if it has none, as in manifests. */
+  /** The member's name, or its ID if it has none, as in manifests. */
   readonly label: string;
   readonly status: MemberStatus;
-  /** How long the member will apply no writes. */
+  /** The predicted write stall on the member. */
   readonly predictedMs: number;
 }
 
@@ -56,10 +55,10 @@ export type ProofPlan =
   | { readonly kind: 'refused'; readonly code: 'stall-too-long' | 'no-voter'; readonly reason: string; readonly predictedMs: number }
   | {
       readonly kind: 'ask';
-      /** A member is asked if none before it has answered, or if it is in `due`. */
+      /** A member is queried if no member before it has responded, or if it is in `due`. */
       readonly order: readonly Prover[];
       readonly due: ReadonlySet<string>;
-      /** The longest pause, if the first member answers. */
+      /** The longest predicted write stall, assuming that the first member responds. */
       readonly predictedMs: number;
     };
 
@@ -67,16 +66,17 @@ export function labelOf(status: Pick<MemberStatus, 'name' | 'memberId'>): string
   return status.name === '' ? hex(status.memberId) : status.name;
 }
 
-/** How many times slower the members of this cluster are; 1 before the first proof. */
+/** How many times slower than usual the members of this cluster hash; 1 before the first proof. */
 export function learnedPace(history: readonly PastProof[], nowMs: number): number {
   const paces = pacesOf(history, nowMs);
-  // For an even number, the slower one of the two in the middle.
+  // For an even count, use the slower of the two middle values.
   return paces[paces.length >> 1] ?? 1;
 }
 
 /**
- * The pace that can prevent a proof. One slow answer must not: a member that has just started reads its data from disk.
- * A refused proof gives no new answer, so the slow one would count for a week.
+ * The slowdown factor that decides whether a proof is refused. One slow response must not cause that, because a member
+ * that has just started reads its data from disk. A refused proof yields no new measurement, so the slow one would
+ * count for a week.
  */
 function surePace(history: readonly PastProof[], nowMs: number): number {
   const paces = pacesOf(history, nowMs);
@@ -97,21 +97,21 @@ function pacesOf(history: readonly PastProof[], nowMs: number): number[] {
 export function planProof(at: ProofCircumstances): ProofPlan {
   const pace = learnedPace(at.history, at.nowMs);
   const sure = surePace(at.history, at.nowMs) / pace; // at most 1
-  // Learners refuse (rpc not supported for learner).
+  // Learners reject HashKV ("rpc not supported for learner").
   const voters = at.statuses
     .filter(({ role }) => role !== 'learner')
     .map((status): Prover => {
       const predictedMs = Math.round(pace * ordinaryMs(status.dbSizeInUse, at.keyCount));
       return { label: labelOf(status), status, predictedMs };
     });
-  if (voters.length === 0) return { kind: 'refused', code: 'no-voter', reason: 'no voter of the cluster answers', predictedMs: 0 };
+  if (voters.length === 0) return { kind: 'refused', code: 'no-voter', reason: 'no voter of the cluster responds', predictedMs: 0 };
   const allowed = voters.filter(({ predictedMs }) => at.inWindow || sure * predictedMs <= at.config.maxStallMs);
   if (allowed.length === 0) {
     const predictedMs = Math.min(...voters.map((voter) => voter.predictedMs));
     return {
       kind: 'refused',
       code: 'stall-too-long',
-      reason: `a member would apply no writes for about ${formatDurationShort(predictedMs)}, and proof.maxStall is ${formatDurationShort(at.config.maxStallMs)}`,
+      reason: `HashKV would block writes on a member for about ${formatDurationShort(predictedMs)}, and proof.maxStall is ${formatDurationShort(at.config.maxStallMs)}`,
       predictedMs,
     };
   }

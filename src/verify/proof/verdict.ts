@@ -1,7 +1,7 @@
 /**
- * Compares a file with the answers of members. One different hash raises no alarm: it is computed
- * again with another seed, and then other members are asked. Members count as disagreeing only if
- * a second comparison finds it too. The data of most voters is right.
+ * Compares a snapshot with the hashes that members report. A single mismatch raises no alarm: the local hash is
+ * recomputed with a different seed, and then other members are queried. Members count as disagreeing only if a second
+ * comparison confirms it. The data of a majority of the voters is taken as correct.
  */
 import { differenceRemark } from '../../catalog/most-voters.ts';
 import { WardenError } from '../../errors.ts';
@@ -16,7 +16,7 @@ import type { ProofPlan } from './policy.ts';
 /** HashKV of the file at its own revision, for a member with this compact revision. */
 export interface LocalHash {
   hash(compactRevision: bigint, signal: AbortSignal): Promise<number>;
-  /** Computed in another way, with another seed. This is slower. */
+  /** Recomputes the hash with a different method and seed. This is slower. */
   again(compactRevision: bigint, signal: AbortSignal): Promise<number>;
 }
 
@@ -26,22 +26,22 @@ export interface Verdict {
   readonly unproved?: { readonly code: string; readonly reason: string };
   /** Why the file may be wrong. */
   readonly suspect?: string;
-  /** Found at two revisions: these members are corrupt, or those that agree with the file. */
+  /** A difference confirmed at two revisions: either these members are corrupt, or those that agree with the file. */
   readonly disagreement?: NonNullable<Manifest['disagreement']>;
-  /** Most voters have the data of the file, at least two of them. */
+  /** Set if a majority of the voters, and at least two, have the same data as the file. */
   readonly isOfMost?: true;
   readonly warnings: readonly { readonly code: string; readonly message: string }[];
 }
 
 export interface Subject {
   readonly revision: bigint;
-  /** Of the file. */
+  /** The compact revision of the file. */
   readonly compactRevision: bigint;
-  /** Voters that can be asked from here, including those that are down. */
+  /** The number of voters that can be queried from this host, including those that are down. */
   readonly voters: number;
-  /** All voters of the cluster. */
+  /** The total number of voters in the cluster. */
   readonly allVoters: number;
-  /** The member that gave the data; undefined if a load balancer chose it. */
+  /** The member that streamed the snapshot; undefined if a load balancer chose it. */
   readonly source: string | undefined;
   readonly local: LocalHash;
 }
@@ -71,13 +71,13 @@ export async function judge(
   return found.agreeing.length === 0 ? allDiffer(subject, found) : withoutOwnProof(await withProof(subject, found, options), subject);
 }
 
-/** After a difference, the other voters decide which data is right. */
+/** After a mismatch, the other voters decide which data is correct. */
 function isDecided(subject: Subject, { agreeing, differing }: Comparison): boolean {
   if (agreeing.length === 0) return false;
   return differing.length === 0 || isMost(subject, holdersOf(subject, agreeing)) || isMost(subject, sameData(differing));
 }
 
-/** The source had the data too, because the file is its own. */
+/** The source counts as having the data, because the snapshot came from it. */
 function holdersOf({ source }: Subject, agreeing: readonly Answer[]): string[] {
   return [...new Set([...(source === undefined ? [] : [source]), ...agreeing.map(({ prover }) => prover.label)])];
 }
@@ -92,12 +92,15 @@ function sameData(answers: readonly Answer[]): readonly Answer[] {
   return [...groups.values()].toSorted((a, b) => b.length - a.length)[0] ?? [];
 }
 
-/** With the hash of the source alone, old data of a lagging member would count as proved. */
+/** The source's own hash is not a proof: the stale data of a lagging member would count as proved. */
 function withoutOwnProof(verdict: Verdict, { source, allVoters }: Subject): Verdict {
   const { proof, disagreement, suspect, ...rest } = verdict;
   if (allVoters < 2 || source === undefined || disagreement !== undefined || suspect !== undefined) return verdict;
   if (proof === undefined || proof.members.some((member) => member !== source)) return verdict;
-  return { ...rest, unproved: { code: 'no-voter', reason: `${source} gave the data, and no other member could be compared with it` } };
+  return {
+    ...rest,
+    unproved: { code: 'no-voter', reason: `${source} streamed the snapshot, and no other member could be compared with it` },
+  };
 }
 
 interface Comparison {
@@ -118,19 +121,19 @@ async function compare(subject: Subject, { answers, failures, ended }: Asked, si
 }
 
 /**
- * Since 3.5.5, members remember the hashes of compactions. For such a revision they answer with an
- * old compact revision, which the file may have passed.
+ * Since 3.5.5, members cache the hashes of compactions. For such a revision they respond with an old compact revision,
+ * which the file may have passed.
  */
 function whyUseless({ revision, compactRevision }: Subject, { prover: { label }, hash }: Answer): string | undefined {
   const theirs = hash.compactRevision > 0n ? hash.compactRevision : 0n;
   if (hash.hashRevision !== undefined && hash.hashRevision !== revision)
-    return `${label} answered for revision ${hash.hashRevision} instead of ${revision}`;
+    return `${label} returned a hash for revision ${hash.hashRevision} instead of ${revision}`;
   if (theirs < compactRevision)
-    return `${label} answered for compact revision ${theirs}, but the file is compacted up to ${compactRevision}`;
+    return `${label} returned a hash for compact revision ${theirs}, but the file is compacted up to ${compactRevision}`;
   return theirs > revision ? `${label} is compacted up to ${theirs}, beyond revision ${revision}` : undefined;
 }
 
-/** Keys are compared by seeded digests. With another seed, the same keys do not collide. */
+/** Keys are compared by seeded digests. Keys that collide with one seed do not collide with a different seed. */
 async function equals({ local }: Subject, { hash }: Answer, signal: AbortSignal): Promise<boolean> {
   const { compactRevision } = hash;
   return (await local.hash(compactRevision, signal)) === hash.hash || (await local.again(compactRevision, signal)) === hash.hash;
@@ -142,10 +145,10 @@ function allDiffer({ revision, voters }: Subject, { differing, failures }: Compa
   const doubt = bugs.every((bug) => bug !== undefined)
     ? bugs[0]
     : voters > 1 && differing.length === 1
-      ? `no other member could be asked: ${failures[0]?.message ?? 'none answers'}`
+      ? `no other member could be queried: ${failures[0]?.message ?? 'none responds'}`
       : undefined;
   if (doubt !== undefined) return { unproved: { code: 'inconclusive', reason: `${different}, but ${doubt}` }, warnings: [] };
-  return { unproved: { code: 'differs', reason: different }, suspect: `${different}: the cluster has other data`, warnings: [] };
+  return { unproved: { code: 'differs', reason: different }, suspect: `${different}: the cluster has different data`, warnings: [] };
 }
 
 async function withProof(subject: Subject, { agreeing, differing, failures }: Comparison, options: AskOptions): Promise<Verdict> {
@@ -170,12 +173,12 @@ async function withProof(subject: Subject, { agreeing, differing, failures }: Co
     const suspect = `members disagree, and no data has a majority: ${disagreement.reason}; this backup has the data of ${holders.join(', ')}`;
     return { proof, disagreement, suspect, warnings };
   }
-  const suspect = `members disagree, and most of them have other data than this backup: ${disagreement.reason}`;
+  const suspect = `members disagree, and a majority has different data than this backup: ${disagreement.reason}`;
   const wrong = agreeing.map(({ prover: { label, status } }) => ({ id: hex(status.memberId), name: label }));
   return { proof, disagreement: { ...disagreement, wrong }, suspect, warnings };
 }
 
-/** One different hash proves nothing, so the members are compared with each other again. */
+/** A single mismatch proves nothing, so the members are compared with each other again. */
 async function confirm(
   { revision: before }: Subject,
   agreeing: Answer,
@@ -194,7 +197,7 @@ async function confirm(
   const right = verdict === 'differ' ? hashOf(agreeing) : undefined;
   const confirmed = right === undefined ? [] : differing.filter((answer) => ![right, undefined].includes(hashOf(answer)));
   const labels = (answers: readonly Answer[]): string => answers.map(({ prover }) => prover.label).join(', ');
-  const than = `other data than ${agreeing.prover.label}`;
+  const than = `different data than ${agreeing.prover.label}`;
   if (confirmed.length === 0)
     return { confirmed, reason: `${labels(differing)} seemed to have ${than} at revision ${before}, but ${message}` };
   const at = revision === before ? `revision ${revision}` : `revisions ${before} and ${revision}`;
@@ -214,9 +217,9 @@ function proofOf({ revision }: Subject, agreeing: readonly Answer[]): Proof {
   };
 }
 
-/** A reason that holds for all members, otherwise that of the last one. */
+/** Prefers a reason that applies to all members, and otherwise returns the reason of the last member. */
 function whyNone(failures: readonly AskFailure[]): NonNullable<Verdict['unproved']> {
   const failure = failures.find(({ code }) => code === 'revision-compacted' || code === 'permission-denied') ?? failures.at(-1);
-  if (failure === undefined) throw new WardenError('failed', 'no member was asked and none has failed');
+  if (failure === undefined) throw new WardenError('failed', 'no member was queried and none has failed');
   return { code: failure.code, reason: failure.message };
 }
