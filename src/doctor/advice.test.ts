@@ -22,7 +22,7 @@ const FACTS: AdviceFacts = {
 };
 const SYSTEMD = { platform: 'systemd', reason: '', unit: 'etcd', dataDir: '/var/lib/etcd' } as const;
 
-/** Each step in one line: `!` marks what only a person can do. */
+/** Formats each step as one string. `!` marks a step that needs an operator's decision. */
 function told(facts: Partial<AdviceFacts>, more: readonly Finding[] = []): string[] {
   const whole = { ...FACTS, ...facts };
   const findings = [...(whole.view === undefined ? [] : judgeMembers(whole.view)), ...more];
@@ -41,29 +41,29 @@ test('a healthy cluster needs nothing', () => {
   expect(told({})).toEqual([]);
 });
 
-describe('without a quorum, only what ends that is shown', () => {
+describe('without quorum, only the steps that restore it are shown', () => {
   const view = sightOf([seen(1n, { is: 'deaf' }), down(2n), down(3n)]);
   const others: Finding[] = [
-    { code: 'no-compaction', measured: 'no program compacts' },
+    { code: 'no-compaction', measured: 'nothing compacts the history' },
     { code: 'too-old', measured: 'the newest backup is old' },
-    { code: 'no-space', measured: 'NOSPACE is armed' },
+    { code: 'no-space', measured: 'NOSPACE is active' },
   ];
 
-  test('start the stopped members, and plan a restore only if they are lost', () => {
+  test('the stopped members are started, and a restore is planned only if they are lost', () => {
     expect(told({ view, machine: SYSTEMD }, others)).toEqual([
-      'start the etcd of m2 @ m2 (10.0.0.2)\n  systemctl start --no-block etcd',
-      'start the etcd of m3 @ m3 (10.0.0.3)\n  systemctl start --no-block etcd',
-      `! only if a majority of the members is lost for good: restore the cluster\n  etcd-warden restore --latest --plan ${FLAGS}`,
+      'start etcd on m2 @ m2 (10.0.0.2)\n  systemctl start --no-block etcd',
+      'start etcd on m3 @ m3 (10.0.0.3)\n  systemctl start --no-block etcd',
+      `! only if a majority of the members is permanently lost: restore the cluster\n  etcd-warden restore --latest --plan ${FLAGS}`,
     ]);
     expect(advise([...judgeMembers(view), ...others], { ...FACTS, view }).map(({ code }) => code)).not.toContain('no-compaction');
   });
 
-  test('the plan for an etcd in pods reads their StatefulSet', () => {
+  test('the restore plan for etcd in pods reads their StatefulSet', () => {
     const machine = { platform: 'statefulset', reason: '', unit: 'prod/etcd' } as const;
     expect(told({ view, machine }).at(-1)).toContain(
       `\n  kubectl -n prod get statefulset etcd -o yaml | etcd-warden restore --latest --plan --manifest - ${FLAGS}`,
     );
-    // Its image is unknown here.
+    // The image is unknown here.
     expect(nextSteps(advise(judgeMembers(view), { ...FACTS, view, machine })).at(-1)?.notes).toEqual([expect.stringContaining('--image')]);
   });
 
@@ -73,50 +73,50 @@ describe('without a quorum, only what ends that is shown', () => {
     expect(step?.notes).toEqual([`the newest data that was found: ${newest.why}`]);
   });
 
-  test('if it is unknown how etcd is started, a person does it', () => {
-    expect(told({ view })[0]).toBe('! start the etcd of m2 @ m2 (10.0.0.2)');
+  test('starting etcd is a manual step if the platform is unknown', () => {
+    expect(told({ view })[0]).toBe('! start etcd on m2 @ m2 (10.0.0.2)');
   });
 
-  test('without the member list, the endpoints that do not answer are to be started', () => {
+  test('without the member list, etcd is started at the unreachable endpoints', () => {
     const error = { code: 'unreachable', message: 'no connection' } as const;
     const silent = ['http://10.0.0.2:2379', 'http://10.0.0.3:2379'].map((endpoint) => ({ endpoint, error }));
     const [first, second] = told({ view: sightOf([seen(1n, { is: 'deaf' })], { listed: undefined, silent }) });
-    expect(first).toBe('! start the etcd of http://10.0.0.2:2379, http://10.0.0.3:2379');
-    expect(second).toContain('only if a majority of the members is lost for good');
+    expect(first).toBe('! start etcd at http://10.0.0.2:2379, http://10.0.0.3:2379');
+    expect(second).toContain('only if a majority of the members is permanently lost');
   });
 
-  test('if all members answer, the network between them is at fault', () => {
+  test('if all members respond, the network between them is at fault', () => {
     expect(told({ view: sightOf([1n, 2n, 3n].map((id) => seen(id, { is: 'deaf' }))) })).toEqual([
       '! repair the network between the members\n  etcdctl endpoint status --write-out=table',
     ]);
   });
 
-  test('if no member answers, the endpoints tell where', () => {
-    expect(told({ view: undefined, hasStore: false }, [{ code: 'no-quorum', measured: 'no member answers' }])).toEqual([
-      '! start the etcd of every member @ the machine of http://10.0.0.1:2379',
-      '! only if a majority of the members is lost for good: restore the cluster',
+  test('if no member responds, the endpoints determine where to start etcd', () => {
+    expect(told({ view: undefined, hasStore: false }, [{ code: 'no-quorum', measured: 'no member responds' }])).toEqual([
+      '! start etcd on every member @ the host of http://10.0.0.1:2379',
+      '! only if a majority of the members is permanently lost: restore the cluster',
     ]);
   });
 });
 
-test('if etcd checks no password because most members are down, they are to be started', () => {
+test('if authentication fails because quorum is lost, the members are started', () => {
   const endpoints = ['10.0.0.1:2379', '10.0.0.2:2379', '10.0.0.3:2379'];
-  const error = new WardenError('login-needs-quorum', 'user root cannot log in: request timed out');
+  const error = new WardenError('login-needs-quorum', 'user root cannot authenticate: request timed out');
   expect(isSilence(error)).toBe(true);
   const finding = silence({ endpoints }, error);
   expect(finding).toEqual({
     code: 'no-quorum',
-    measured: 'etcd accepts no password, because the cluster has no quorum: user root cannot log in: request timed out',
-    summary: 'etcd accepts no password, because the cluster has no quorum',
+    measured: 'etcd cannot authenticate users, because the cluster has no quorum: user root cannot authenticate: request timed out',
+    summary: 'etcd cannot authenticate users, because the cluster has no quorum',
   });
   expect(nextSteps(advise([finding], { ...FACTS, view: undefined, endpoints }))[0]).toMatchObject({
-    title: 'start the etcd of every member',
-    why: 'etcd accepts no password, because the cluster has no quorum',
+    title: 'start etcd on every member',
+    why: 'etcd cannot authenticate users, because the cluster has no quorum',
   });
-  expect(isSilence(new WardenError('login-failed', 'etcd refuses the password'))).toBe(false);
+  expect(isSilence(new WardenError('login-failed', 'etcd rejects the password'))).toBe(false);
 });
 
-test('an endpoint that belongs to no member is a step, too', () => {
+test('an endpoint that belongs to no member gets a step too', () => {
   const silent = [{ endpoint: 'http://10.0.0.9:2379', error: { code: 'unreachable', message: 'connect ECONNREFUSED' } as const }];
   expect(told({ view: sightOf([seen(1n), seen(2n), seen(3n)], { silent }) })).toEqual([
     '! correct or remove the endpoint http://10.0.0.9:2379 in the configuration',
@@ -124,17 +124,17 @@ test('an endpoint that belongs to no member is a step, too', () => {
 });
 
 test('after the member with the wrong data was replaced, a backup compares the members again', () => {
-  const recorded = { members: ['m2'], reason: 'm2 has other data than m1', wrong: [{ id: 'dead', name: 'm2' }] };
-  expect(told({ recorded }, [{ code: 'members-disagree', measured: 'm2 has other data than m1' }])).toEqual([
-    `take a backup: it is compared with the members, which have the same data again\n  etcd-warden backup ${FLAGS}`,
+  const recorded = { members: ['m2'], reason: 'm2 has different data from m1', wrong: [{ id: 'dead', name: 'm2' }] };
+  expect(told({ recorded }, [{ code: 'members-disagree', measured: 'm2 has different data from m1' }])).toEqual([
+    `take a backup to confirm that the members have the same data again\n  etcd-warden backup ${FLAGS}`,
   ]);
 });
 
-test('no backup is advised that would fail, because the members cannot be asked', () => {
-  const unreachable = new WardenError('login-failed', 'etcd refuses the password', { hint: 'correct `auth`' });
+test('no backup is advised if it would fail because etcd-warden cannot connect to the members', () => {
+  const unreachable = new WardenError('login-failed', 'etcd rejects the password', { hint: 'correct `auth`' });
   const [step, ...others] = nextSteps(advise([{ code: 'no-backup', measured: 'there is none' }], { ...FACTS, unreachable }));
   expect(others).toEqual([]);
-  expect(step).toMatchObject({ why: 'etcd refuses the password', notes: ['correct `auth`'], commands: [], decision: true });
+  expect(step).toMatchObject({ why: 'etcd rejects the password', notes: ['correct `auth`'], commands: [], decision: true });
 });
 
 test('a restored cluster is accepted with one command', () => {
@@ -149,61 +149,61 @@ describe('a member that is down', () => {
 
   test('is started first, and replaced only if it is lost', () => {
     expect(told({ view, machine: SYSTEMD })).toEqual([
-      'start the etcd of m3 @ m3 (10.0.0.3)\n  systemctl start --no-block etcd',
-      `! only if the data or the machine of m3 is lost: replace m3: its data is moved away, and it gets that of the others @ m3 (10.0.0.3)\n  etcd-warden member replace m3 --yes --data-dir /var/lib/etcd --unit etcd.service ${FLAGS}`,
+      'start etcd on m3 @ m3 (10.0.0.3)\n  systemctl start --no-block etcd',
+      `! only if the data or the host of m3 is lost: replace m3: its data is moved aside, and it resyncs from the other members @ m3 (10.0.0.3)\n  etcd-warden member replace m3 --yes --data-dir /var/lib/etcd --unit etcd.service ${FLAGS}`,
     ]);
   });
 
-  test('is replaced by hand only if it is lost, which both steps tell', () => {
+  test('is replaced manually only if it is lost, and both steps state that condition', () => {
     expect(told({ view })).toEqual([
-      '! start the etcd of m3 @ m3 (10.0.0.3)',
-      '! only if the data or the machine of m3 is lost: stop the etcd of m3, and move its data directory to another name; delete nothing @ m3 (10.0.0.3)',
-      `! only after that: replace m3: its data is moved away, and it gets that of the others\n  etcd-warden member replace m3 --yes --data-moved ${FLAGS}`,
+      '! start etcd on m3 @ m3 (10.0.0.3)',
+      '! only if the data or the host of m3 is lost: stop etcd on m3 and rename its data directory; do not delete anything @ m3 (10.0.0.3)',
+      `! only after that: replace m3: its data is moved aside, and it resyncs from the other members\n  etcd-warden member replace m3 --yes --data-moved ${FLAGS}`,
     ]);
   });
 
-  test('may hang, and then a start changes nothing', () => {
-    // A frozen process still holds its port, but completes no connection.
+  test('is restarted if it may be hung, because a start would have no effect', () => {
+    // A paused process still holds its port, but completes no connection.
     for (const code of ['timeout', 'unreachable'] as const) {
       const hung = { ...down(3n), error: { code, message: 'hangs' } };
       expect(told({ view: sightOf([seen(1n), seen(2n), hung]), machine: SYSTEMD })[0]).toMatch(
-        /^restart the etcd of m3 .*no defragmentation freezes it.*\n {2}systemctl restart --no-block etcd$/,
+        /^restart etcd on m3 .*no defragmentation is blocking it.*\n {2}systemctl restart --no-block etcd$/,
       );
     }
   });
 
-  test('is not replaced while another one joins', () => {
+  test('is not replaced while another member is joining', () => {
     const joining = sightOf([...view.members, seen(4n, { learner: true })]);
     const steps = told({ view: joining });
     expect(steps.filter((step) => step.includes('member replace'))).toEqual([]);
-    // Its data may be damaged, so nothing may stand in the way of the replacement.
-    expect(steps[1]).toMatch(/^make m4 a voter\n {2}etcd-warden member promote m4 /);
+    // The data of m3 may be damaged, so nothing may block its replacement.
+    expect(steps[1]).toMatch(/^promote m4 to voter\n {2}etcd-warden member promote m4 /);
   });
 });
 
-test('a member of another cluster is replaced before anything else', () => {
+test('a member of a different cluster is replaced before anything else', () => {
   const stray = { endpoint: 'http://10.0.0.3:2379', clusterId: 0xbadn, memberId: 9n, version: '3.6.1', advertisedBy: 'm3', removed: false };
   const view = sightOf([seen(1n), seen(2n), { ...down(3n), askedAt: undefined }], { strays: [stray] });
   const steps = told({ view }, [{ code: 'too-old', measured: 'old' }]);
   expect(steps).toEqual([
-    '! stop the etcd of m3, and move its data directory to another name; delete nothing @ m3 (10.0.0.3)',
-    `replace m3: its data is moved away, and it gets that of the others\n  etcd-warden member replace m3 --yes --data-moved ${FLAGS}`,
+    '! stop etcd on m3 and rename its data directory; do not delete anything @ m3 (10.0.0.3)',
+    `replace m3: its data is moved aside, and it resyncs from the other members\n  etcd-warden member replace m3 --yes --data-moved ${FLAGS}`,
     `take a backup\n  etcd-warden backup ${FLAGS}`,
   ]);
 });
 
-test('a learner becomes a voter first, because no member is replaced while another one joins', () => {
+test('a learner is promoted first, because no member is replaced while another is joining', () => {
   const stray = { endpoint: 'http://10.0.0.3:2379', clusterId: 0xbadn, memberId: 9n, version: '3.6.1', advertisedBy: 'm3', removed: false };
   const members = [seen(1n), seen(2n), { ...down(3n), askedAt: undefined }, seen(4n, { learner: true })];
   expect(told({ view: sightOf(members, { strays: [stray] }) }).map((step) => step.split('\n')[0])).toEqual([
-    'make m4 a voter',
-    '! remove m4, if it is not to vote',
-    '! replace m3 as soon as no other member joins: m4 is a learner that is not promoted yet @ m3 (10.0.0.3)',
+    'promote m4 to voter',
+    '! remove m4, if it should not become a voter',
+    '! replace m3 as soon as no other member is joining: m4 is a learner that is not promoted yet @ m3 (10.0.0.3)',
   ]);
 });
 
-test('the promotion of a learner does not fail for different data that is known already', () => {
-  const recorded = { members: ['m1', 'm2'], reason: 'm2 has other data than m1', wrong: [{ id: '2', name: 'm2' }] };
+test('promoting a learner does not fail on a data difference that is already known', () => {
+  const recorded = { members: ['m1', 'm2'], reason: 'm2 has different data from m1', wrong: [{ id: '2', name: 'm2' }] };
   const view = sightOf([seen(1n), seen(2n), seen(3n), seen(4n, { learner: true })]);
   expect(told({ view, recorded }, [{ code: 'members-disagree', measured: 'x' }])[0]).toContain('member promote m4 --no-wait');
 });
@@ -212,26 +212,26 @@ describe('members with different data', () => {
   const alarms = [{ type: 'CORRUPT', memberId: 2n }] as const;
   const view = sightOf([seen(1n), seen(2n), seen(3n)], { alarms });
 
-  test('the wrong one is replaced, if it is known', () => {
-    const recorded = { members: ['m1', 'm2'], reason: 'm2 has other data than m1', wrong: [{ id: '2', name: 'm2' }] };
+  test('the member with the wrong data is replaced, if it is known', () => {
+    const recorded = { members: ['m1', 'm2'], reason: 'm2 has different data from m1', wrong: [{ id: '2', name: 'm2' }] };
     expect(told({ view, recorded }).at(-1)).toContain('etcd-warden member replace m2 --yes --data-moved');
     expect(told({ view })).toEqual([`find the member with the wrong data\n  etcd-warden doctor ${FLAGS}`]);
   });
 
-  test('no other member is replaced before, because it could copy the wrong data', () => {
-    const recorded = { members: ['m1', 'm2'], reason: 'm1 has other data than m2', wrong: [{ id: '1', name: 'm1' }] };
+  test('no other member is replaced first, because it could copy the wrong data', () => {
+    const recorded = { members: ['m1', 'm2'], reason: 'm1 has different data from m2', wrong: [{ id: '1', name: 'm1' }] };
     const sick = sightOf([seen(1n), seen(2n), down(3n)]);
     const steps = told({ view: sick, recorded }, [{ code: 'members-disagree', measured: 'x' }]);
     expect(steps.filter((step) => step.includes('member replace'))).toEqual([]);
   });
 
-  test('the alarm of a removed member is left, and only a person can judge the data', () => {
+  test('the alarm of a removed member remains, and only an operator can decide whether the data is correct', () => {
     expect(told({ view: sightOf([seen(1n), seen(3n)], { alarms }) })[0]).toMatch(/^! disarm CORRUPT, if all hashes agree.*alarm disarm$/s);
   });
 });
 
 describe('NOSPACE', () => {
-  const full: Finding = { code: 'no-space', measured: 'NOSPACE is armed' };
+  const full: Finding = { code: 'no-space', measured: 'NOSPACE is active' };
   const stateOf = (...args: Parameters<typeof fullCluster>) => ({ maintenance: { state: fullCluster(...args), policy: POLICY } });
 
   test('the printed command is one that the planner accepts', () => {
@@ -242,28 +242,28 @@ describe('NOSPACE', () => {
     ]);
   });
 
-  test('a learner that is too full must vote or go, because etcd defragments no learners', () => {
+  test('a learner that is over the quota must be promoted or removed, because etcd does not defragment learners', () => {
     const members = [1n, 2n, 3n].map((id) => seen(id));
     const view = sightOf([...members, seen(4n, { learner: true })], { alarms: [{ type: 'NOSPACE', memberId: 4n }] });
     const { maintenance } = stateOf(4, { each: (number) => (number === 4 ? { voter: false } : { dbSize: 900 * 1024 ** 2 }) });
     expect(told({ view, maintenance }, [full])).toEqual([
-      `make m4 a voter\n  etcd-warden member promote m4 --no-coordinate ${FLAGS}`,
-      `! remove m4, if it is not to vote\n  etcd-warden member remove m4 --yes --no-coordinate ${FLAGS}`,
+      `promote m4 to voter\n  etcd-warden member promote m4 --no-coordinate ${FLAGS}`,
+      `! remove m4, if it should not become a voter\n  etcd-warden member remove m4 --yes --no-coordinate ${FLAGS}`,
     ]);
   });
 
-  test('live keys can only be deleted by a person', () => {
+  test('only an operator can delete live keys', () => {
     const live = { keys: 5, bytes: 1700 * 1024 ** 2, whole: true };
     expect(told(stateOf(3, { live }), [full])).toEqual(['! delete keys that are not needed, or raise the quota']);
   });
 });
 
-test('a finding without steps becomes one, if it is urgent', () => {
-  expect(told({}, [{ code: 'store-missing', subject: 's', measured: 'the folder is empty' }])).toEqual(['! mount the disk']);
+test('an urgent finding without steps becomes a step', () => {
+  expect(told({}, [{ code: 'store-missing', subject: 's', measured: 'the directory is empty' }])).toEqual(['! mount the disk']);
   expect(told({}, [{ code: 'shared-device', measured: 'the same disk' }])).toEqual([]);
 });
 
-test('other findings bring their own steps, which wait for everything urgent', () => {
+test('other findings provide their own steps, which wait until nothing is urgent', () => {
   const renewal: Finding = {
     code: 'certificate-expires-soon',
     measured: 'in 20 days',
@@ -272,8 +272,8 @@ test('other findings bring their own steps, which wait for everything urgent', (
   expect(told({}, [renewal])).toEqual(['renew it\n  renew']);
   const backup = [`take a backup\n  etcd-warden backup ${FLAGS}`];
   expect(told({}, [renewal, { code: 'too-old', measured: 'old' }])).toEqual(backup);
-  // Another look at the damaged one would only fail again.
-  const steps = [{ title: 'Find the first damaged place', commands: ['etcd-warden verify x'] }];
+  // Re-verifying the damaged backup would only fail again.
+  const steps = [{ title: 'Locate the first damaged part', commands: ['etcd-warden verify x'] }];
   expect(told({}, [{ code: 'verification-failed', measured: 'x is damaged', steps }])).toEqual(backup);
 });
 

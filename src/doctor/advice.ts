@@ -1,6 +1,6 @@
 /**
- * Decides what a person should do next, and in which order. `doctor`, `status`, the status page, /readyz and messages
- * show these steps. The planners are asked first, so that no printed command is refused. Pure.
+ * Decides what the operator should do next, and in which order. `doctor`, `status`, the status page, /readyz and
+ * notifications show these steps. The planners are consulted first, so that no printed command is refused. Pure.
  */
 import { WardenError } from '../errors.ts';
 import { FINDINGS, type FindingCode } from '../telemetry/findings/findings.ts';
@@ -20,7 +20,7 @@ export type { AdviceFacts } from './advice/types.ts';
 const backupSteps: Adviser = ({ measured }, { warden, unreachable }) => {
   if (unreachable === undefined) return [{ title: 'take a backup', why: measured, commands: [warden('backup')], answer: '"complete"' }];
   const notes = unreachable instanceof WardenError && unreachable.hint !== undefined ? [unreachable.hint] : [];
-  const title = 'correct the settings with which etcd-warden reaches the members; then take a backup';
+  const title = 'fix the settings that etcd-warden uses to connect to the members, then take a backup';
   return [{ title, why: unreachable.message, commands: [], notes, decision: true }];
 };
 
@@ -34,7 +34,7 @@ const acceptSteps: Adviser = (_, { warden }) => [
   { title: 'otherwise: correct the endpoints or the store', commands: [], decision: true },
 ];
 
-/** Other findings bring their own steps. */
+/** Findings that are not listed here provide their own steps. */
 const ADVISERS: Partial<Record<FindingCode, Adviser>> = {
   'no-quorum': quorumSteps,
   'foreign-member': strangerSteps,
@@ -51,9 +51,9 @@ const ADVISERS: Partial<Record<FindingCode, Adviser>> = {
   'generation-unaccepted': acceptSteps,
 };
 
-/** The most urgent first. While any of these lasts, the steps of all other findings can wait. */
+/** The most urgent codes come first. While any of them is present, the steps of all other findings can wait. */
 const URGENT: readonly (readonly FindingCode[])[] = [
-  // They can be the reason why members do not find each other.
+  // Certificate problems can be the reason why members cannot connect to each other.
   ['certificate-expired', 'certificate-not-yet-valid', 'certificate-unfit'],
   ['no-quorum'],
   ['foreign-member', 'corrupt-alarm', 'members-disagree'],
@@ -64,17 +64,20 @@ const URGENT: readonly (readonly FindingCode[])[] = [
 ];
 const ENDS_OUTAGE: ReadonlySet<FindingCode> = new Set(URGENT.slice(0, 2).flat());
 
-/** Without a quorum, no one can do anything about these. */
+/** These findings are not actionable without quorum. */
 const POINTLESS: ReadonlySet<string> = new Set(
   [LEADERSHIP_FINDINGS, QUOTA_FINDINGS, UPGRADE_FINDINGS].flatMap((table) => Object.keys(table)),
 );
 
-/** The cluster accepts no writes until enough members are back. */
+/** Whether the cluster has lost quorum, and so accepts no writes until enough members are back. */
 export function isOut(findings: readonly Finding[]): boolean {
   return findings.some(({ code }) => code === 'no-quorum');
 }
 
-/** Gives each finding the steps that help in this cluster now. @param out another finding tells that there is no quorum */
+/**
+ * Attaches to each finding the steps that apply to the current state of this cluster.
+ * @param out whether any finding, including one of another check, reports lost quorum
+ */
 export function advise(findings: readonly Finding[], facts: AdviceFacts, out = isOut(findings)): Finding[] {
   return findings
     .filter(({ code }) => !out || code === 'no-space' || !POINTLESS.has(code))
@@ -85,7 +88,10 @@ export function advise(findings: readonly Finding[], facts: AdviceFacts, out = i
     });
 }
 
-/** What to do now, in this order. @param findings from {@link advise} */
+/**
+ * Returns the next steps in order.
+ * @param findings the result of {@link advise}
+ */
 export function nextSteps(findings: readonly Finding[]): Step[] {
   const codes = isOut(findings) ? [...ENDS_OUTAGE] : URGENT.flat();
   const urgent = codes.flatMap((code) => findings.filter((finding) => finding.code === code)).flatMap(stepsOf);
@@ -93,7 +99,7 @@ export function nextSteps(findings: readonly Finding[]): Step[] {
   return [...new Map(steps.map((step) => [JSON.stringify([step.title, step.where, step.commands]), step])).values()];
 }
 
-/** What only a person can do is a step too. */
+/** A finding without steps gets its remedy as a manual step. */
 function stepsOf(finding: Finding): readonly Step[] {
   const { code, remedy, remedyParts, steps = [] } = finding;
   if (steps.length > 0) return withReason(steps, finding);

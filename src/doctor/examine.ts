@@ -1,4 +1,4 @@
-/** Examines a cluster: one look, two readings of the metrics, and then all checks at once. */
+/** Runs the doctor on a cluster: one probe, two metrics samples, and then all checks concurrently. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
@@ -30,18 +30,18 @@ export interface ExamineOptions extends Pick<Scene, 'by'> {
   readonly checks: readonly CheckName[];
   readonly upgradeTo?: string | undefined;
   readonly newestBackup?: string | undefined;
-  /** Of the last examination. Without it, the metrics are read twice now. */
+  /** The state of the previous doctor run. Without it, the metrics are sampled twice now. */
   readonly memory?: Memory | undefined;
-  /** Time between two readings. */
+  /** The interval between the two metrics samples. */
   readonly apartMs?: number | undefined;
 }
 
-/** Long enough for several heartbeats and commits, and short enough for a person who waits. */
+/** Long enough for several heartbeats and commits, and short enough for interactive use. */
 const APART_MS = 5_000;
 
 /**
- * @throws WardenError if the settings do not lead to the cluster: `login-failed`, `tls-failed`...; `usage` for a wrong
- *   `upgradeTo`
+ * @throws WardenError if etcd-warden cannot connect with these settings (`login-failed`, `tls-failed`, ...), or `usage`
+ *   for an invalid `upgradeTo`
  */
 export async function examine(cluster: ClusterConfig, options: ExamineOptions, context: JobContext): Promise<Examination> {
   const { signal, logger, progress } = context;
@@ -65,7 +65,7 @@ export async function examine(cluster: ClusterConfig, options: ExamineOptions, c
     memory,
   });
   try {
-    progress({ step: 'look', message: `looking at the members of ${cluster.name}` });
+    progress({ step: 'look', message: `probing the members of ${cluster.name}` });
     const view = await lookAtCluster(access, { signal, logger, reads: true }).catch(asError);
     signal.throwIfAborted();
     if (view instanceof Error) {
@@ -86,20 +86,20 @@ export async function examine(cluster: ClusterConfig, options: ExamineOptions, c
   }
 }
 
-/** Gives the findings their steps, and puts the steps in order. */
+/** Attaches steps to the findings, and orders the steps. */
 async function withAdvice(reports: readonly CheckReport[], scene: Scene): Promise<Pick<Examination, 'checks' | 'steps'>> {
   const findings = reports.flatMap((report) => report.findings);
   const facts = await adviceFacts(scene, findings, await dataFacts(scene, findings));
   const checks = reports.map((report): CheckReport => {
     const advised = advise(report.findings, facts, isOut(findings));
-    // What was left out cannot be judged now.
+    // Findings that were dropped for lack of quorum cannot be evaluated now.
     const verdict = advised.length === report.findings.length ? report.verdict : worst([...advised.map(verdictOf), 'unknown']);
     return { ...report, verdict, findings: advised };
   });
   return { checks, steps: nextSteps(checks.flatMap((report) => report.findings)) };
 }
 
-/** Reads the metrics of the members, and before that once more if there is no earlier reading. */
+/** Samples the metrics of the members: twice if there is no earlier sample. */
 async function measure(
   cluster: ClusterConfig,
   view: ClusterView,
@@ -108,9 +108,9 @@ async function measure(
 ): Promise<Scene['figures']> {
   const first = memory?.figures ?? (await readFigures(cluster, view, signal));
   if (memory?.figures === undefined && Object.keys(first).length > 0) {
-    progress({ step: 'measure', message: `measuring the members for ${Math.round(apartMs / 1000)} s` });
+    progress({ step: 'measure', message: `sampling the metrics of the members for ${Math.round(apartMs / 1000)} s` });
     await sleep(apartMs, undefined, { signal }).catch(() => {
-      throw interruption(signal, 'the examination');
+      throw interruption(signal, 'the doctor run');
     });
   }
   const last = await readFigures(cluster, view, signal);

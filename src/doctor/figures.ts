@@ -1,4 +1,4 @@
-/** What the doctor reads from the metrics of a member. Plain JSON, because the daemon keeps it for the next examination. */
+/** The metrics that the doctor reads from a member. They are plain JSON, because the daemon keeps them for the next run. */
 import type { ClusterConfig } from '../config/types.ts';
 import { asError } from '../errors.ts';
 import { accessOf } from '../etcd/access.ts';
@@ -8,20 +8,20 @@ import type { MetricsPage } from '../etcd/metrics-page.ts';
 import { openPages, type PageReader } from '../maintenance/observe/metrics.ts';
 import { figuresParser, type PageFigures } from './leadership/page.ts';
 
-/** Counters begin at zero when the member starts. */
+/** Counters start at zero when the member starts. */
 export interface Figures extends Partial<PageFigures> {
-  /** When the page was read, ms since 1970. */
+  /** When the metrics were read, in ms since the Unix epoch. */
   readonly atMs: number;
   /**
-   * The member's clock minus ours. The header `Date` has whole seconds and travelled for a while, so this is the least
-   * difference that it proves, and 0 for a clock that may be right.
+   * The member's clock minus the local clock. The `Date` header has a resolution of one second and spends time in
+   * transit, so this is the smallest offset that it proves, and 0 if the clock may be correct.
    */
   readonly clockAheadMs?: number | undefined;
-  /** How long the member took to collect its metrics, without the time on the network. */
+  /** How long the member took to collect its metrics, excluding network time. */
   readonly busyMs?: number | undefined;
 }
 
-/** By the hex id of the member. Members without readable metrics are missing. */
+/** Samples by hex member ID. Members without readable metrics are omitted. */
 export type FiguresOfMembers = Readonly<Record<string, Figures>>;
 
 /** A new connection needs up to four round trips: TCP, two for TLS, and the request. */
@@ -53,7 +53,7 @@ export async function readFigures(cluster: ClusterConfig, view: ClusterView, sig
   return Object.fromEntries(found.flat());
 }
 
-/** Why the last reading has no figures of a member, by its hex id. Members without an address are missing. */
+/** Returns why the last sample lacks a member, by hex member ID. Members without an address are omitted. */
 export function whyNoFigures(view: ClusterView): ReadonlyMap<string, string> {
   return failures.get(view) ?? new Map();
 }
@@ -64,7 +64,7 @@ function timesOf({ date, sentMs, connectMs, answerMs }: MetricsPage<unknown>): P
   return { atMs: Math.round(answeredMs), clockAheadMs: clockAhead(date, sentMs, answeredMs), busyMs };
 }
 
-/** The member wrote the date between our two times, and cut off the fraction of its second. */
+/** The member generated the date between `sentMs` and `answeredMs`, and truncated it to whole seconds. */
 export function clockAhead(date: string | undefined, sentMs: number, answeredMs: number): number | undefined {
   const seconds = Date.parse(date ?? '');
   if (Number.isNaN(seconds)) return undefined;

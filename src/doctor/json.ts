@@ -2,7 +2,7 @@ import { stepJson } from '../step.ts';
 import { FINDINGS } from '../telemetry/findings/findings.ts';
 import type { Finding } from './types.ts';
 
-/** Fields of docs/json.md, for `doctor --json` and the API. Unknown values are `null`. */
+/** Formats a finding for `doctor --json` and the API, as described in docs/json.md. Unknown values are `null`. */
 export function findingJson({ code, subject, measured, evidence = [], remedy, steps = [] }: Finding): Record<string, unknown> {
   const { verdict, title, why, act } = FINDINGS[code];
   return {

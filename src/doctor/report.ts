@@ -1,7 +1,7 @@
 import { FINDINGS } from '../telemetry/findings/findings.ts';
 import type { CheckName, CheckReport, Finding, Verdict } from './types.ts';
 
-/** From harmless to bad. */
+/** Verdicts in order of increasing severity. */
 const RANK: readonly Verdict[] = ['ok', 'unknown', 'warn', 'bad'];
 
 export function worst(verdicts: readonly Verdict[]): Verdict {
@@ -12,7 +12,7 @@ export function verdictOf({ code }: Finding): Verdict {
   return FINDINGS[code].verdict;
 }
 
-/** The verdict follows from the findings. Without any, a gap makes it `unknown`. */
+/** The verdict is that of the worst finding. Without findings, a gap makes it `unknown`. */
 export function reportOf(
   check: CheckName,
   {

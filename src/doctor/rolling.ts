@@ -1,4 +1,4 @@
-/** Changes settings of etcd without an outage: one member at a time, the leader last. */
+/** Plans a rolling change of etcd settings without an outage: one member at a time, the leader last. */
 import type { Step } from '../step.ts';
 import type { NewSetting } from '../platform/settings.ts';
 import { machineOf } from './rolling/machine.ts';
@@ -8,7 +8,7 @@ import type { Scene } from './types.ts';
 export type { NewSetting as Setting } from '../platform/settings.ts';
 
 /**
- * @param rounds all members get the settings of one round before the next round begins
+ * @param rounds all members get the settings of one round before the next round starts
  * @throws only when the signal aborts
  */
 export async function rollOut(scene: Scene, rounds: readonly (readonly NewSetting[])[]): Promise<readonly Step[]> {

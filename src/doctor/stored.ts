@@ -1,4 +1,4 @@
-/** The backups of the cluster, for checks that read them. Their stores are opened once, by the first check that asks. */
+/** The cluster's backups, for checks that read them. The stores are opened once, on first use. */
 import { catalogCache, ownCatalog } from '../catalog/load.ts';
 import { listClusters } from '../catalog/clusters.ts';
 import type { Catalog } from '../catalog/types.ts';
@@ -13,7 +13,7 @@ export interface StoredBackups {
 }
 
 export interface StoredSource {
-  /** Undefined if the command has no stores, as with `--endpoints` alone. */
+  /** Returns undefined if the command has no stores, as with `--endpoints` alone. */
   read(): Promise<StoredBackups | undefined>;
   close(): Promise<void>;
 }
@@ -38,7 +38,7 @@ export function storedSource({ name, backup }: ClusterConfig, { config, logger, 
   };
 }
 
-/** Without a configuration file, only the backups tell the name of the cluster. */
+/** Without a configuration file, the cluster name can only be taken from the backups. */
 async function onlyCluster(stores: readonly Store[], name: string, signal: AbortSignal): Promise<string> {
   const { clusters } = await listClusters(stores, { signal });
   const [only = name, ...others] = clusters;

@@ -3,7 +3,7 @@ import { judgeStuck } from './stuck.ts';
 
 const MINUTE = 60_000;
 
-test('a disk that hangs is named with the processes that wait for it, and a process whose disk is unknown with all of its stores', () => {
+test('a hung disk is reported with the processes blocked on it, and a process whose disk is unknown with all of its stores', () => {
   const probe = { pid: 7, verb: 'probe', cluster: '', stores: ['/mnt/a'], sinceMs: 0 };
   const backup = { pid: 8, verb: 'backup', cluster: 'prod', stores: ['/mnt/a'], sinceMs: MINUTE };
   const other = { pid: 9, verb: 'others', cluster: '', stores: ['/mnt/b', '/mnt/c'], sinceMs: MINUTE };
@@ -11,9 +11,13 @@ test('a disk that hangs is named with the processes that wait for it, and a proc
     {
       code: 'store-hangs',
       subject: '/mnt/a',
-      measured: 'the disk of /mnt/a has not answered for 5m; process 8 (backup of prod) cannot be ended',
+      measured: 'the disk of /mnt/a has not responded for 5m; process 8 (backup of prod) cannot be killed',
     },
-    { code: 'store-hangs', subject: '/mnt/b or /mnt/c', measured: 'process 9 (others) cannot be ended, and may wait for /mnt/b or /mnt/c' },
+    {
+      code: 'store-hangs',
+      subject: '/mnt/b or /mnt/c',
+      measured: 'process 9 (others) cannot be killed, and may be blocked on /mnt/b or /mnt/c',
+    },
   ]);
   expect(judgeStuck([], 0)).toEqual([]);
 });

@@ -1,27 +1,27 @@
-/** Names the disks that do not answer, and the processes that wait for them. Pure. */
+/** Reports hung disks and the processes that are blocked on them. Pure. */
 import { formatDurationShort } from '../config/units.ts';
 import type { GivenUp } from '../store/local/given-up.ts';
 import type { Finding } from './types.ts';
 
-/** @param processes from `processesGivenUp`; a `probe` waits as long as its disk hangs */
+/** @param processes the result of `processesGivenUp`; a `probe` is blocked for as long as its disk hangs */
 export function judgeStuck(processes: readonly GivenUp[], nowMs: number): Finding[] {
   const [probes, jobs] = [processes.filter(({ verb }) => verb === 'probe'), processes.filter(({ verb }) => verb !== 'probe')];
   const hung = new Map(probes.flatMap(({ stores, sinceMs }) => stores.map((path) => [path, sinceMs] as const)));
   const waiting = (path: string): readonly string[] => jobs.filter(({ stores }) => stores.includes(path)).map(jobText);
-  // Usually because the probe has only begun.
+  // This usually means that the probe has only just started.
   const unclear = jobs.filter(({ stores }) => !stores.some((path) => hung.has(path)));
   return [
     ...Array.from(hung, ([path, sinceMs]): Finding => {
-      const silence = `the disk of ${path} has not answered for ${formatDurationShort(nowMs - sinceMs)}`;
+      const silence = `the disk of ${path} has not responded for ${formatDurationShort(nowMs - sinceMs)}`;
       return { code: 'store-hangs', subject: path, measured: [silence, ...waiting(path)].join('; ') };
     }),
     ...unclear.map((job): Finding => {
       const paths = job.stores.join(' or ');
-      return { code: 'store-hangs', subject: paths, measured: `${jobText(job)}, and may wait for ${paths}` };
+      return { code: 'store-hangs', subject: paths, measured: `${jobText(job)}, and may be blocked on ${paths}` };
     }),
   ];
 }
 
 function jobText({ pid, verb, cluster }: GivenUp): string {
-  return `process ${pid} (${verb}${cluster === '' ? '' : ` of ${cluster}`}) cannot be ended`;
+  return `process ${pid} (${verb}${cluster === '' ? '' : ` of ${cluster}`}) cannot be killed`;
 }

@@ -1,4 +1,4 @@
-/** Results of the doctor. They are plain JSON: a job of the daemon returns them. */
+/** The doctor's results. They are plain JSON, because a daemon job returns them. */
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import type { ClusterAccess, ClusterView } from '../etcd/types.ts';
@@ -12,21 +12,21 @@ import type { StoredSource } from './stored.ts';
 export const CHECKS = ['leadership', 'members', 'quota', 'certificates', 'upgrade', 'backups'] as const;
 export type CheckName = (typeof CHECKS)[number];
 
-/** `unknown`: it could not be measured. */
+/** `unknown` means that the check could not measure what it needs. */
 export type Verdict = 'ok' | 'unknown' | 'warn' | 'bad';
 
-/** One problem. Its headline, reason and verdict are in the table FINDINGS, under its code. */
+/** One problem. Its title, explanation and verdict are in the FINDINGS table, under its code. */
 export interface Finding {
   readonly code: FindingCode;
   /** The member, store or certificate at fault. */
   readonly subject?: string | undefined;
   /** One sentence with the measured values. It may name addresses, keys, paths and errors. */
   readonly measured: string;
-  /** `measured` without the errors of each endpoint, as the reason of a step. Not part of the JSON output. */
+  /** `measured` without the per-endpoint errors, for use as the reason of a step. Not part of the JSON output. */
   readonly summary?: string;
-  /** Further measurements, most telling first, a sentence each. */
+  /** Further measurements, one sentence each, the most significant first. */
   readonly evidence?: readonly string[];
-  /** What to do in this cluster, as one sentence. Default: `act` of the table. */
+  /** What to do in this cluster, as one sentence. Defaults to `act` in the FINDINGS table. */
   readonly remedy?: string | undefined;
   /** Set by `remedyWithNote`. Not part of the JSON output. */
   readonly remedyParts?: RemedyParts;
@@ -36,57 +36,57 @@ export interface Finding {
 export interface CheckReport {
   readonly check: CheckName;
   readonly verdict: Verdict;
-  /** What was measured, as one short sentence with values. Shown even if all is well. */
+  /** What was measured, as one short sentence with values. It is shown even if there are no findings. */
   readonly measured: string;
-  /** The worst first. */
+  /** The most severe finding comes first. */
   readonly findings: readonly Finding[];
   /** What could not be measured, and why. */
   readonly gaps: readonly string[];
   /** A plan for all findings together, such as an upgrade. */
   readonly steps?: readonly Step[];
-  /** For metrics: when the first certificate of each kind expires, ms since 1970. */
+  /** The earliest expiry of each kind of certificate, in ms since the Unix epoch. It is exported as a metric. */
   readonly expiries?: Readonly<Partial<Record<CertificateKind, number>>>;
 }
 
-/** `server`: on client ports. `client`: the one that etcd-warden uses. */
+/** `server` certificates are presented on client ports. `client` is the certificate that etcd-warden uses. */
 export type CertificateKind = 'server' | 'peer' | 'ca' | 'client';
 
 export interface Examination {
   readonly cluster: string;
-  /** Ms since 1970. */
+  /** When the run finished, in ms since the Unix epoch. */
   readonly atMs: number;
   readonly checks: readonly CheckReport[];
-  /** What to do now, in this order. */
+  /** The next steps, in order. */
   readonly steps?: readonly Step[];
-  /** For the next examination. */
+  /** The state to pass to the next run. */
   readonly memory: Memory;
 }
 
-/** What the checks compare with or need not measure again. Plain JSON, which the daemon keeps between two examinations. */
+/** Baselines and cached results of the checks. It is plain JSON, which the daemon keeps between doctor runs. */
 export interface Memory {
   figures?: FiguresOfMembers;
-  /** What a check learned from a backup, with the id of that backup. Each check reads only its own entry, and does not trust its shape. */
+  /** What a check learned from a backup, with the ID of that backup. Each check reads only its own entry, and validates its shape. */
   readonly learned: Partial<Record<CheckName, { readonly backup: string; readonly value: unknown }>>;
 }
 
-/** What the checks of one examination share. */
+/** The context that all checks of one doctor run share. */
 export interface Scene {
   readonly cluster: ClusterConfig;
   readonly access: ClusterAccess;
-  /** Taken with reads. */
+  /** The result of a probe that included linearizable reads. */
   readonly view: ClusterView;
-  /** When the look began, ms since 1970. */
+  /** When the probe started, in ms since the Unix epoch. */
   readonly lookedAtMs: number;
-  /** Two readings of the metrics, some time apart. By the hex id of the member; those without readable metrics are missing. */
+  /** Two metrics samples taken some time apart, by hex member ID. Members without readable metrics are omitted. */
   readonly figures: ReadonlyMap<string, readonly [before: Figures, after: Figures]>;
-  /** `schedule`: the daemon asks. Then a check writes no object, and reads no snapshot from a member. */
+  /** `schedule` means that the daemon started the run. Checks then write no objects and read no snapshot from a member. */
   readonly by: 'hand' | 'schedule';
-  /** The release of `doctor --upgrade`, such as `3.6` or `3.6.4`. */
+  /** The target version of `doctor --upgrade`, such as `3.6` or `3.6.4`. */
   readonly upgradeTo: string | undefined;
-  /** Id of the newest backup, if the daemon knows it. It saves listing the stores when the memory is of the same backup. */
+  /** The ID of the newest backup, if the daemon knows it. It saves listing the stores when the cached state is for the same backup. */
   readonly newestBackup: string | undefined;
   readonly stored: StoredSource;
-  /** The sizes of the members, and what maintenance would do. All calls share one look. */
+  /** The members' database sizes, and what maintenance would do. All calls share one probe. */
   readonly maintenance: () => Promise<MaintenanceReport>;
   readonly memory: Memory;
   readonly context: JobContext;

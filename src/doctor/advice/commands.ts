@@ -1,23 +1,23 @@
-/** Completes commands of etcd-warden, so that a person can paste them as they are. */
+/** Completes etcd-warden commands, so that an operator can paste them unchanged. */
 import { command } from '../../quote.ts';
 import type { Step } from '../../step.ts';
 
-/** @returns flags for a command with this verb, as words of a command line */
+/** @returns the flags for this command, as command-line arguments */
 export type FlagsFor = (verb: string) => readonly string[];
 
-/** Verbs that read no store. */
+/** These commands read no store. */
 export const ETCD_ONLY: ReadonlySet<string> = new Set(['compact', 'defrag', 'disarm', 'member']);
 
-/** Such a command has another configuration, or asks neither the cluster nor the stores. */
+/** A command with these flags uses a different configuration, or contacts neither the cluster nor the stores. */
 const ALONE = /\s--(?:config|check)\b/;
-/** Such a command needs no store. The commands that `--log` prints reach the cluster with its flags. */
+/** A command with these flags needs no store. `--log` passes its connection flags on to the commands that it prints. */
 const NO_STORE = /\s--(?:cluster-only|log)\b/;
-/** Such a command asks the cluster too, unlike others of its verb. */
+/** These arguments make a command connect to the cluster, which it otherwise does not. */
 const ALSO_ETCD = /\s(?:--put|--put-prefix|live)(?=\s|$)/;
-/** Two names of one flag. */
+/** Flag aliases, mapped to one canonical name. */
 const SAME: Readonly<Record<string, string>> = { '--to': '--from' };
 
-/** `line` is `etcd-warden VERB ...`. Other lines stay as they are. Flags that the line has are not added again. */
+/** Appends the missing flags to an `etcd-warden COMMAND ...` line. Other lines are returned unchanged. */
 export function completed(line: string, flagsFor: FlagsFor): string {
   const verb = /^etcd-warden ([a-z][a-z-]*)/.exec(line)?.[1];
   if (verb === undefined || ALONE.test(line)) return line;
@@ -31,7 +31,10 @@ export function completed(line: string, flagsFor: FlagsFor): string {
   return missing.length === 0 ? line : `${line} ${command(...missing)}`;
 }
 
-/** Changes the commands of a step, also those in its notes. @param whole such as {@link completed} */
+/**
+ * Rewrites the commands of a step, including those in its notes.
+ * @param whole rewrites one line, for example with {@link completed}
+ */
 export function withCommands(step: Step, whole: (line: string) => string): Step {
   const inNote = (note: string): string => note.split('\n').map(whole).join('\n');
   return { ...step, commands: step.commands.map(whole), notes: step.notes?.map(inNote) };

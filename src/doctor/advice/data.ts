@@ -1,4 +1,4 @@
-/** What to do while members have different data. */
+/** Advice for members that have different data. */
 import { judgeData } from '../../etcd/wrong-data.ts';
 import type { Step } from '../../step.ts';
 import { replaceAfterLearners } from './members.ts';
@@ -22,27 +22,27 @@ export const dataSteps: Adviser = ({ code, measured }, facts) => {
       title,
       why,
       commands: [],
-      notes: ['start members that are stopped, and look again: the data of most members is right'],
+      notes: ['start any stopped members, and check again: the data of the majority is correct'],
       decision: true,
     },
   ];
 };
 
-/** The wrong member was replaced since. */
+/** Applies when the member with the wrong data has since been replaced. */
 function compareStep({ warden }: AdviceFacts): Step {
   return {
-    title: 'take a backup: it is compared with the members, which have the same data again',
-    why: 'the newest backup that was compared found different data, and the wrong member was replaced since',
+    title: 'take a backup to confirm that the members have the same data again',
+    why: 'the last hash comparison of a backup found different data, and the wrong member has since been replaced',
     commands: [warden('backup')],
     answer: '"complete"',
   };
 }
 
-/** Only people can know whether the remaining data is right. */
+/** Only an operator can know whether the remaining data is correct. */
 function disarmStep({ etcdctl }: AdviceFacts): Step {
   return {
-    title: 'disarm CORRUPT, if all hashes agree and you know that the data is right',
-    why: 'the alarm stays after the wrong member was replaced, and etcd accepts no writes until you disarm it',
+    title: 'disarm CORRUPT, if all hashes agree and you know that the data is correct',
+    why: 'the alarm stays active after the wrong member was replaced, and etcd accepts no writes until you disarm it',
     commands: [etcdctl(undefined, 'endpoint', 'hashkv', '--cluster'), etcdctl(undefined, 'alarm', 'disarm')],
     decision: true,
   };

@@ -1,4 +1,4 @@
-/** Collects what advice is based on. */
+/** Collects the facts that advice is based on. */
 import { currentGeneration } from '../../catalog/generations.ts';
 import { readStoredChanges, type StoredSegment } from '../../changes/stored.ts';
 import { compareHashes } from '../../etcd/hashes.ts';
@@ -12,12 +12,15 @@ import { platformOfMembers } from '../rolling/machine.ts';
 import type { Finding, Scene } from '../types.ts';
 import type { AdviceFacts } from './types.ts';
 
-/** It reads up to two files of the log, 64 MB each. */
+/** The search for the newest data reads up to two WAL files of 64 MB each. */
 const LONGEST_MS = 20_000;
 
 type Known = Pick<AdviceFacts, 'recorded' | 'hashes' | 'newest' | 'unreachable'>;
 
-/** All of it is known already, except how this machine runs etcd. @throws only when the signal aborts */
+/**
+ * Combines facts that are already known. Only the way this host runs etcd still has to be detected.
+ * @throws only when the signal aborts
+ */
 export async function adviceFacts(
   { cluster, view, context, maintenance }: Pick<Scene, 'cluster' | 'view' | 'context' | 'maintenance'>,
   findings: readonly Finding[],
@@ -26,7 +29,7 @@ export async function adviceFacts(
   const isFull = findings.some(({ code }) => code === 'no-space');
   const [machine, report] = await Promise.all([
     findings.length === 0 ? undefined : platformOfMembers({ cluster, view, context }),
-    // The check of the quota tells why this failed.
+    // The quota check reports why this failed.
     isFull ? maintenance().catch(() => undefined) : undefined,
   ]);
   return {
@@ -40,7 +43,10 @@ export async function adviceFacts(
   };
 }
 
-/** Without a quorum: what could give the data back. @throws only when the signal aborts */
+/**
+ * Finds the sources from which the data could be recovered after quorum is lost.
+ * @throws only when the signal aborts
+ */
 export async function newestFacts(
   { cluster, view, context: { signal } }: Pick<Scene, 'cluster' | 'view' | 'context'>,
   findings: readonly Finding[],
@@ -54,7 +60,7 @@ export async function newestFacts(
   return newest?.best === undefined ? {} : { newest };
 }
 
-/** Each hash holds its member up, so the members are compared only if members differ and no backup tells which one is wrong. */
+/** HashKV blocks writes on the member, so hashes are compared only if the members differ and no backup identifies the wrong one. */
 export async function dataFacts({ by, cluster, stored, view, access, context }: Scene, findings: readonly Finding[]): Promise<Known> {
   if (by !== 'schedule' && findings.some(({ code }) => code === 'no-quorum')) {
     const backups = await stored.read().catch(() => undefined);

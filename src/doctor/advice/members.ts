@@ -1,4 +1,4 @@
-/** What to do about members that are missing, foreign or not in the quorum. */
+/** Advice for members that are missing, foreign or not part of the quorum. */
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/view.ts';
@@ -14,11 +14,11 @@ import { logCommand, startCommands, startStep } from './start.ts';
 import { placeOf } from '../rolling/access.ts';
 import { type Adviser, type AdviceFacts, withoutLock } from './types.ts';
 
-/** Nothing else is possible without a quorum, so only what ends this state counts. */
+/** Nothing else is possible without quorum, so only the steps that restore it matter. */
 export const quorumSteps: Adviser = ({ measured, summary = measured }, facts) => {
   const { view } = facts;
   if (view === undefined) return [startAll(summary, facts), ...restoreStep(facts)];
-  // Then only members that answer are known, and their number says nothing about a majority.
+  // Only the members that respond are known then, so the size of a majority is unknown.
   if (view.listed === undefined && view.silent.length > 0) return [silentStep(view), ...restoreStep(facts)];
   const voters = votersOf(view).toSorted(byName);
   const missing = voters.filter((member) => member.started && !member.reachable && !isUnknown(member, view));
@@ -32,19 +32,19 @@ function byName(a: Member, b: Member): number {
   return labelOf(a).localeCompare(labelOf(b), 'en', { numeric: true });
 }
 
-/** No member answers, so the member list is unknown. */
+/** No member responds, so the member list is unknown. */
 function startAll(why: string, { endpoints, machine }: AdviceFacts): Step {
   const commands = startCommands(machine);
   const [only = ''] = endpoints;
   return {
-    title: 'start the etcd of every member',
+    title: 'start etcd on every member',
     why,
-    where: endpoints.length === 1 ? `the machine of ${only}` : 'the machines of the members',
+    where: endpoints.length === 1 ? `the host of ${only}` : 'each member host',
     commands,
     notes: [
       'the members keep their data',
       ...(endpoints.length === 1
-        ? [`only ${only} was asked: if the cluster has other members, name them with --endpoints, and ask again`]
+        ? [`only ${only} was queried: if the cluster has other members, list them with --endpoints, and retry`]
         : []),
     ],
     ...(commands.length === 0 ? { decision: true } : {}),
@@ -53,8 +53,8 @@ function startAll(why: string, { endpoints, machine }: AdviceFacts): Step {
 
 function silentStep({ silent }: ClusterView): Step {
   return {
-    title: `start the etcd of ${silent.map(({ endpoint }) => endpoint).join(', ')}`,
-    why: 'nothing answers there, and no member sends the member list',
+    title: `start etcd at ${silent.map(({ endpoint }) => endpoint).join(', ')}`,
+    why: 'nothing responds there, and no member returns the member list',
     commands: [],
     notes: ['the members keep their data'],
     decision: true,
@@ -62,8 +62,8 @@ function silentStep({ silent }: ClusterView): Step {
 }
 
 function restoreStep({ hasStore, newest, warden, machine }: AdviceFacts): Step[] {
-  const title = 'only if a majority of the members is lost for good: restore the cluster';
-  const why = 'a restore replaces the whole cluster, so it comes after every attempt to start the members';
+  const title = 'only if a majority of the members is permanently lost: restore the cluster';
+  const why = 'a restore replaces the whole cluster, so it is the last resort if the members cannot be started';
   if (!hasStore) return [{ title, why, commands: [], decision: true, notes: ['docs/restore.md has the steps'] }];
   const pods = machine?.platform === 'statefulset' ? machine.unit : undefined;
   const planner = warden('restore', '--latest', '--plan', ...(pods === undefined ? [] : ['--manifest', '-']));
@@ -73,12 +73,12 @@ function restoreStep({ hasStore, newest, warden, machine }: AdviceFacts): Step[]
       title,
       why,
       commands: [pods === undefined ? planner : planCommand(pods, planner)],
-      answer: 'the steps of the restore; it changes nothing',
+      answer: 'the restore plan; the command changes nothing',
       notes: [
         ...(newest === undefined ? [] : [`the newest data that was found: ${newest.why}`]),
         ...(pods === undefined || isBeside
           ? []
-          : ['if the StatefulSet has no container of etcd-warden, add --image REGISTRY/etcd-warden:VERSION, for the Jobs of the plan']),
+          : ['if the StatefulSet has no etcd-warden container, add --image REGISTRY/etcd-warden:VERSION for the Jobs in the plan']),
       ],
       decision: true,
     },
@@ -88,26 +88,26 @@ function restoreStep({ hasStore, newest, warden, machine }: AdviceFacts): Step[]
 function disagreementStep({ etcdctl }: AdviceFacts): Step {
   return {
     title: 'repair the network between the members',
-    why: 'most members answer here, but they do not agree on a leader',
+    why: 'a majority of the members responds to this host, but they do not agree on a leader',
     commands: [etcdctl(undefined, 'endpoint', 'status', '--write-out=table')],
-    answer: 'the leader and the term that each member knows',
+    answer: 'the leader and the term that each member reports',
     decision: true,
   };
 }
 
-/** Without a quorum, a member cannot be replaced. */
+/** A member cannot be replaced without quorum. */
 function strayStep(member: Member): Step {
   const label = labelOf(member);
   return {
-    title: `start the etcd of ${label} with its old data directory`,
-    why: `another cluster answers at the address of ${label}, so its etcd was started with other data`,
+    title: `start etcd on ${label} with its old data directory`,
+    why: `a different cluster responds at the address of ${label}, so its etcd was started with different data`,
     where: placeOf(member),
     commands: [],
     decision: true,
   };
 }
 
-/** For voters that are down or take no part in the quorum, and those that were never started. */
+/** Advises on voters that are down, are not part of the quorum, or were never started. */
 export const absenceSteps: Adviser = ({ subject = '' }, facts) => {
   const { view } = facts;
   if (view === undefined) return [];
@@ -119,12 +119,11 @@ export const absenceSteps: Adviser = ({ subject = '' }, facts) => {
       if (!member.started) return unstartedSteps(member, view, facts);
       const back = member.reachable ? excludedStep(member, facts) : startStep(member, facts);
       const [replacement, ...others] = replaceSteps(member, '', facts);
-      // Advice to replace a member is worth its place only if that works now.
+      // Suggest replacing the member only if that is possible now.
       if (replacement === undefined || (replacement.decision === true && others.length === 0)) return [back, ...promotions(member, facts)];
       const last = [replacement, ...others].map((step, index) => ({
         ...step,
-        title:
-          index === 0 ? `only if the data or the machine of ${labelOf(member)} is lost: ${step.title}` : `only after that: ${step.title}`,
+        title: index === 0 ? `only if the data or the host of ${labelOf(member)} is lost: ${step.title}` : `only after that: ${step.title}`,
         why: undefined,
         decision: true,
       }));
@@ -136,8 +135,8 @@ function excludedStep(member: Member, { machine, warden }: AdviceFacts): Step {
   const label = labelOf(member);
   const log = logCommand(machine);
   return {
-    title: `find out why ${label} takes no part in the quorum: its log and its network to the other members tell`,
-    why: `${label} runs, but answers no linearizable read: ${member.error?.message ?? 'no answer in time'}`,
+    title: `find out why ${label} is not part of the quorum: check its log and its network connection to the other members`,
+    why: `${label} is running, but does not serve linearizable reads: ${member.error?.message ?? 'the request timed out'}`,
     where: placeOf(member),
     commands: log === undefined ? [] : [`${log} | ${warden('doctor', '--log', '-')}`],
     decision: true,
@@ -148,7 +147,7 @@ function unstartedSteps(member: Member, view: ClusterView, facts: AdviceFacts): 
   const id = hex(member.id);
   const urls = member.peerUrls.join(',');
   const start: Step = {
-    title: `start the etcd with the peer URL ${urls}, with --initial-cluster-state=existing and an empty data directory`,
+    title: `start etcd with the peer URL ${urls}, --initial-cluster-state=existing and an empty data directory`,
     why: `member ${id} was added, but has never been started`,
     where: placeOf(member),
     commands: [],
@@ -158,7 +157,7 @@ function unstartedSteps(member: Member, view: ClusterView, facts: AdviceFacts): 
   return [
     start,
     {
-      title: 'or remove it from the member list, if it is not to join',
+      title: 'or remove it from the member list, if it should not join',
       commands: [facts.warden('member', 'remove', id, '--yes', ...withoutLock(facts))],
       answer: `"${id} was removed"`,
       decision: true,
@@ -166,12 +165,15 @@ function unstartedSteps(member: Member, view: ClusterView, facts: AdviceFacts): 
   ];
 }
 
-/** No member can be replaced while a learner joins, and the remaining steps would not mention it. */
+/** No member can be replaced while a learner is joining, and no other step would mention the learner. */
 export function replaceAfterLearners(member: Member, why: string, facts: AdviceFacts): readonly Step[] {
   return [...stepsOfLearners(member, facts).flat(), ...replaceSteps(member, why, facts)];
 }
 
-/** If the data of the missing member proves to be damaged, it can be replaced only after these. A learner that still catches up is left alone. */
+/**
+ * If the missing member's data turns out to be damaged, it can be replaced only after these promotions. A learner that
+ * is still catching up is left alone.
+ */
 function promotions(missing: Member, facts: AdviceFacts): readonly Step[] {
   return stepsOfLearners(missing, facts).flatMap((steps) => (steps[0]?.decision === true ? [] : steps));
 }
@@ -181,13 +183,13 @@ function stepsOfLearners({ id: own }: Member, facts: AdviceFacts): (readonly Ste
   return learners.map((one) => learnerSteps({ code: 'learner-left', subject: labelOf(one), measured: '' }, facts));
 }
 
-/** A member that was started as a new cluster, or another etcd at its address. */
+/** Advises on a member that was started as a new cluster, or on a different etcd at its address. */
 export const strangerSteps: Adviser = ({ subject, measured }, facts) => {
   const member = facts.view?.members.find((one) => labelOf(one) === subject);
   if (member !== undefined) return replaceAfterLearners(member, measured, facts);
   return [
     {
-      title: `correct the configured endpoints, or stop the etcd that answers at ${subject ?? 'the address'}`,
+      title: `correct the configured endpoints, or stop the etcd that responds at ${subject ?? 'the address'}`,
       why: measured,
       commands: [],
       decision: true,
@@ -201,11 +203,11 @@ export const learnerSteps: Adviser = ({ subject }, facts) => {
   if (view === undefined || member === undefined) return [];
   const label = labelOf(member);
   const works = (kind: 'promote' | 'remove'): boolean => refusedBy(gatesFor(view, { kind, member })).length === 0;
-  // The command compares all members in the end, and would report the difference again.
+  // The command finishes by comparing all members, and would report the known difference again.
   const { kind: known } = judgeData({ view, hashes: facts.hashes, recorded: facts.recorded });
   const alone = known === 'named' ? ['--no-wait'] : [];
   const remove: Step = {
-    title: `remove ${label}${works('promote') ? ', if it is not to vote' : ''}`,
+    title: `remove ${label}${works('promote') ? ', if it should not become a voter' : ''}`,
     commands: [warden('member', 'remove', label, '--yes', ...withoutLock(facts))],
     answer: '"was removed"',
     decision: true,
@@ -214,8 +216,8 @@ export const learnerSteps: Adviser = ({ subject }, facts) => {
     ...(works('promote')
       ? [
           {
-            title: `make ${label} a voter`,
-            why: 'it has all data, but does not count for the majority',
+            title: `promote ${label} to voter`,
+            why: 'it has caught up, but does not count toward quorum',
             commands: [warden('member', 'promote', label, ...alone, ...withoutLock(facts))],
             answer: `"${label} is a voter"`,
           },

@@ -1,4 +1,4 @@
-/** How to replace a member that is broken. */
+/** Advice for replacing a broken member. */
 import type { Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/view.ts';
 import { judgeData } from '../../etcd/wrong-data.ts';
@@ -20,8 +20,8 @@ export function replaceSteps(member: Member, why: string, facts: AdviceFacts): r
   const rancher = machine && TABLE[machine.platform].rancher;
   if (rancher !== undefined) return rancherReplacement(rancher, label);
   if (machine?.openshift === true) {
-    const procedure = 'OpenShift documents it as the replacement of an unhealthy etcd member';
-    return [{ title: `replace ${label} as its platform does it`, why, commands: [], notes: [procedure], decision: true }];
+    const procedure = 'follow the OpenShift procedure for replacing an unhealthy etcd member';
+    return [{ title: `replace ${label} with the procedure of its platform`, why, commands: [], notes: [procedure], decision: true }];
   }
   const tried = [false, true].map((degraded) => refusalsFor(member, facts, degraded));
   const refusal = tried.every(({ length }) => length > 0) ? tried[0]![0] : undefined;
@@ -32,17 +32,17 @@ export function replaceSteps(member: Member, why: string, facts: AdviceFacts): r
     'replace',
     label,
     ...(tried[0]!.length > 0 ? ['--degraded'] : []),
-    // Its hashes are compared again when the command runs.
+    // The command compares the hashes again when it runs.
     '--yes',
     ...withoutLock(facts),
   ];
-  const title = `replace ${label}: its data is moved away, and it gets that of the others`;
+  const title = `replace ${label}: its data is moved aside, and it resyncs from the other members`;
   const answer = `"${label} was replaced"`;
   const local = localFlags(facts);
   if (local !== undefined) return [{ title, why, where, commands: [warden(...words, ...local)], answer }];
   return [
     {
-      title: `stop the etcd of ${label}, and move its data directory to another name; delete nothing`,
+      title: `stop etcd on ${label} and rename its data directory; do not delete anything`,
       why,
       where,
       commands: [],
@@ -52,12 +52,12 @@ export function replaceSteps(member: Member, why: string, facts: AdviceFacts): r
       title,
       commands: [warden(...words, '--data-moved')],
       answer,
-      notes: [`the command prints the settings with which the etcd of ${label} must be started, and waits for it`],
+      notes: [`the command prints the settings for starting etcd on ${label}, and waits for it to start`],
     },
   ];
 }
 
-/** With these, the command stops and starts etcd itself. They are the same on all machines, as a rule. */
+/** With these flags, the command stops and starts etcd itself. They are usually the same on all hosts. */
 function localFlags({ machine }: AdviceFacts): readonly string[] | undefined {
   if (machine?.dataDir === undefined) return undefined;
   const data = ['--data-dir', machine.dataDir, ...(machine.walDir === undefined ? [] : ['--wal-dir', machine.walDir])];
@@ -65,7 +65,7 @@ function localFlags({ machine }: AdviceFacts): readonly string[] | undefined {
   return machine.platform === 'kubeadm' ? [...data, '--static-pod', MANIFEST] : undefined;
 }
 
-/** Why `member replace` would be refused. */
+/** Returns the gates that would refuse `member replace`. */
 function refusalsFor(member: Member, { view, hashes, recorded }: AdviceFacts, degraded: boolean): readonly MemberGate[] {
   if (view === undefined) return [];
   // A new member could copy wrong data.
@@ -92,10 +92,10 @@ function conditionOf({ rule, message }: MemberGate): string {
   switch (rule) {
     case 'no-quorum':
     case 'quorum-after':
-      return 'a majority of the others works';
+      return 'a majority of the other members is healthy';
     case 'change-under-way':
-      return `no other member joins: ${message}`;
+      return `no other member is joining: ${message}`;
     default:
-      return `this is settled: ${message}`;
+      return `this is resolved: ${message}`;
   }
 }

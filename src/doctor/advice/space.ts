@@ -1,26 +1,26 @@
-/** What ends NOSPACE. The planner of maintenance tries each command first. */
+/** Advice for NOSPACE recovery. Each command is checked with the maintenance planner first. */
 import { type Decision, wayOutOfNoSpace } from '../../maintenance/planner/way-out.ts';
 import { learnerSteps } from './members.ts';
 import type { Adviser } from './types.ts';
 
 const DECISIONS: Readonly<Record<Decision, string>> = {
   space: 'delete keys that are not needed, or raise the quota',
-  learner: 'promote or remove the learner: etcd defragments no learners',
-  members: 'bring the other members back: until then, no command can end NOSPACE',
-  data: 'find out which member has the wrong data: until then, no command can end NOSPACE',
+  learner: 'promote or remove the learner: etcd does not defragment learners',
+  members: 'bring the other members back: until then, no command can clear NOSPACE',
+  data: 'find out which member has the wrong data: until then, no command can clear NOSPACE',
   release: 'upgrade etcd, or accept the risk with `maintenance.allowHazardousVersions`',
-  program: 'stop the program that reads from the members',
-  wait: 'wait a minute, and look again',
+  program: 'stop the client that is reading from the members',
+  wait: 'wait a minute, and check again',
 };
 
-/** The finding of the doctor brings the steps that raise the quota. */
+/** The doctor's finding provides the steps that raise the quota. */
 export const spaceSteps: Adviser = (finding, facts) => {
   const { measured, steps = [] } = finding;
   const { maintenance, warden } = facts;
   if (maintenance === undefined) return steps;
   const way = wayOutOfNoSpace(maintenance.state, maintenance.policy);
   if (way.kind === 'command') {
-    const stops = way.degraded ? '. A member is down, so the whole cluster may stop for moments' : '';
+    const stops = way.degraded ? '. A member is down, so the whole cluster may pause briefly' : '';
     return [
       {
         title: 'compact, defragment all members one at a time, and disarm NOSPACE',
@@ -34,7 +34,7 @@ export const spaceSteps: Adviser = (finding, facts) => {
   const { message = measured, hint, member } = way.refusals[0] ?? {};
   if (way.decision === 'learner') {
     const [first, ...others] = learnerSteps({ ...finding, subject: member }, facts);
-    if (first !== undefined) return [{ ...first, why: `${message}, and etcd defragments no learners` }, ...others];
+    if (first !== undefined) return [{ ...first, why: `${message}, and etcd does not defragment learners` }, ...others];
   }
   const decision = {
     title: DECISIONS[way.decision],

@@ -1,4 +1,4 @@
-/** How to bring the etcd of a member back. */
+/** Advice for starting or restarting etcd on a member. */
 import type { Member } from '../../etcd/types.ts';
 import { isStopped, labelOf } from '../../etcd/view.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
@@ -7,7 +7,7 @@ import type { Step } from '../../step.ts';
 import { placeOf } from '../rolling/access.ts';
 import { type AdviceFacts } from './types.ts';
 
-/** Its process may run and hang. */
+/** With these errors, the etcd process may be running but hung. */
 const SILENT = new Set(['timeout', 'request-timed-out', 'unreachable']);
 
 export function startStep(member: Member, { machine, warden }: Pick<AdviceFacts, 'machine' | 'warden'>): Step {
@@ -16,14 +16,14 @@ export function startStep(member: Member, { machine, warden }: Pick<AdviceFacts,
   const commands = hangs ? restartCommands(machine) : startCommands(machine);
   const log = logCommand(machine);
   return {
-    title: hangs ? `restart the etcd of ${label} if its machine runs, and if no defragmentation freezes it` : `start the etcd of ${label}`,
-    why: `${label} does not answer: ${member.error?.message ?? 'for an unknown reason'}`,
+    title: hangs ? `restart etcd on ${label} if its host is up and no defragmentation is blocking it` : `start etcd on ${label}`,
+    why: `${label} does not respond: ${member.error?.message ?? 'the reason is unknown'}`,
     where: placeOf(member),
     commands,
     notes: [
       log === undefined
-        ? 'it keeps its data. If it does not stay up, its log tells why: `etcd-warden doctor --log FILE`'
-        : `it keeps its data. If it does not stay up, its log tells why\n${log} | ${warden('doctor', '--log', '-')}`,
+        ? 'the member keeps its data. If it does not stay up, check its log: `etcd-warden doctor --log FILE`'
+        : `the member keeps its data. If it does not stay up, check its log\n${log} | ${warden('doctor', '--log', '-')}`,
     ],
     // Only the user knows how this etcd is started.
     ...(commands.length === 0 ? { decision: true } : {}),

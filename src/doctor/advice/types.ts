@@ -8,21 +8,21 @@ import type { Step } from '../../step.ts';
 import type { Writers } from '../rolling/access.ts';
 import type { Finding } from '../types.ts';
 
-/** What one look at a cluster shows, and how to write commands that reach it. */
+/** The result of one cluster probe, and the means to write commands that connect to the cluster. */
 export interface AdviceFacts extends Writers {
-  /** Undefined: no member answers. */
+  /** Undefined if no member responds. */
   readonly view: ClusterView | undefined;
-  /** Why no member can be asked, although the cluster may work. */
+  /** Why no member can be queried, although the cluster may be healthy. */
   readonly unreachable?: Error | undefined;
-  /** Needed only while NOSPACE is armed. */
+  /** Needed only while NOSPACE is active. */
   readonly maintenance?: { readonly state: ClusterState; readonly policy: Policy } | undefined;
-  /** Undefined: the data of the members was not compared now. */
+  /** Undefined if the members' data was not compared in this run. */
   readonly hashes?: HashComparison | undefined;
-  /** What the newest backup that was compared with members found. */
+  /** The difference found by the newest backup that was compared with the members. */
   readonly recorded?: RecordedDifference | undefined;
-  /** Without a quorum: what could give the data back. */
+  /** The sources from which the data could be recovered after quorum is lost. */
   readonly newest?: JudgedSources | undefined;
-  /** How the members' machines run etcd, as far as this machine shows it. */
+  /** How etcd is run on the members' hosts, as far as it can be detected on this host. */
   readonly machine: DetectedPlatform | undefined;
   readonly endpoints: readonly string[];
   /** Without a store, there is no backup to restore. */
@@ -31,7 +31,7 @@ export interface AdviceFacts extends Writers {
 
 export type Adviser = (finding: Finding, facts: AdviceFacts) => readonly Step[];
 
-/** etcd grants no lock now, so a command would leave the work to the elected daemon. */
+/** etcd grants no lock during NOSPACE, so a command would otherwise leave the work to the active daemon. */
 export function withoutLock({ view }: Pick<AdviceFacts, 'view'>): readonly string[] {
   return view?.alarms.some(({ type }) => type === 'NOSPACE') === true ? ['--no-coordinate'] : [];
 }

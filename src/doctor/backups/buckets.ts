@@ -1,7 +1,4 @@
-/**
- * Asks a bucket what it does with deleted backups. Loads the S3 client, so import this file only when
- * there is a bucket.
- */
+/** Queries what a bucket does with deleted backups. This file loads the S3 client, so import it only when there is a bucket. */
 import {
   GetBucketLifecycleConfigurationCommand,
   GetBucketVersioningCommand,
@@ -16,7 +13,7 @@ import type { Attempt } from '../../store/s3/calls.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { removesOldVersions, type BucketFacts } from './old-versions.ts';
 
-/** `none`: there is no such configuration. `unsupported`: the server does not know the question. */
+/** `none` means that there is no such configuration, and `unsupported` that the server does not implement the request. */
 type Answer<T> = T | 'none' | 'unsupported' | 'denied' | { readonly failed: string };
 
 /** @throws only when the signal aborts */
@@ -29,7 +26,7 @@ export async function askBucket(config: S3StoreConfig, { logger, signal }: { log
   } catch (error) {
     signal.throwIfAborted();
     return {
-      gaps: [`store ${config.name} could not be asked about old versions: ${asError(error).message}`],
+      gaps: [`store ${config.name} could not be queried for old versions: ${asError(error).message}`],
       versions: 'unknown',
       lock: 'unknown',
     };
@@ -42,7 +39,7 @@ async function factsOf(bucket: Bucket, gaps: string[], signal: AbortSignal): Pro
   const { Bucket, prefix, location } = bucket;
 
   function known<T extends object>(answer: Answer<T>, subject: string, right: string): T | 'none' | 'unsupported' | undefined {
-    if (answer === 'denied') gaps.push(`${location}: etcd-warden may not read ${subject}; allow ${right}`);
+    if (answer === 'denied') gaps.push(`${location}: etcd-warden is not permitted to read ${subject}; allow ${right}`);
     else if (typeof answer === 'string') return answer;
     else if ('failed' in answer) gaps.push(`${location}: ${subject} could not be read: ${answer.failed}`);
     else return answer;
@@ -51,7 +48,7 @@ async function factsOf(bucket: Bucket, gaps: string[], signal: AbortSignal): Pro
 
   const versioning = known(
     await ask(bucket, (send) => send(new GetBucketVersioningCommand({ Bucket })), signal),
-    'whether the bucket keeps old versions',
+    'the versioning status of the bucket',
     's3:GetBucketVersioning',
   );
   // Object Lock needs versioning, and versioning cannot be suspended afterwards.
@@ -59,7 +56,7 @@ async function factsOf(bucket: Bucket, gaps: string[], signal: AbortSignal): Pro
     return { versions: 'not-kept', lock: 'off', gaps };
   const lock = known(
     await ask(bucket, (send) => send(new GetObjectLockConfigurationCommand({ Bucket })), signal),
-    'whether the bucket has Object Lock',
+    'the Object Lock configuration of the bucket',
     's3:GetBucketObjectLockConfiguration',
   );
   const locked = typeof lock === 'object' && lock.ObjectLockConfiguration?.ObjectLockEnabled === 'Enabled';
@@ -73,25 +70,25 @@ async function factsOf(bucket: Bucket, gaps: string[], signal: AbortSignal): Pro
   if (lifecycle === undefined) return { ...facts, versions: 'unknown' };
   if (lifecycle === 'unsupported') return { ...facts, versions: 'kept', rules: undefined };
   const rules: readonly LifecycleRule[] = lifecycle === 'none' ? [] : (lifecycle.Rules ?? []);
-  // S3 requires a status in each rule. Without one, this is the format of another service.
+  // S3 requires a status in each rule. A rule without one is in the format of a different service.
   if (rules.some(({ Status }) => Status === undefined)) {
-    gaps.push(`${location}: the lifecycle rules of the bucket are not in the format of S3; check that one removes old versions`);
+    gaps.push(`${location}: the lifecycle rules of the bucket are not in S3 format; check that a rule removes old versions`);
     return { ...facts, versions: 'unknown' };
   }
   return rules.some((rule) => removesOldVersions(rule, prefix)) ? { ...facts, versions: 'removed' } : { ...facts, versions: 'kept', rules };
 }
 
-/** One attempt, because the stores were listed a moment ago, or will be asked again soon. */
+/** Makes a single attempt, because the stores were just listed or will be queried again soon. */
 async function ask<T extends object>(bucket: Bucket, attempt: Attempt<T>, signal: AbortSignal): Promise<Answer<T>> {
   try {
     const expects = ['denied', 'missing', 'unsupported', 'permanent', 'transient'] as const;
-    return await bucket.call('request for the settings of the bucket', attempt, { signal, expects });
+    return await bucket.call('request for the bucket settings', attempt, { signal, expects });
   } catch (error) {
     if (!(error instanceof CallFault)) throw error;
     const { fault, status = 0, message } = error.diagnosis;
     if (fault === 'denied') return 'denied';
     if (fault === 'missing') return 'none';
-    // A success with an invalid answer comes from a server that does not know the request.
+    // A success status with an invalid body comes from a server that does not implement the request.
     return fault === 'transient' && !(status >= 200 && status < 300) ? { failed: message } : 'unsupported';
   }
 }

@@ -9,13 +9,13 @@ export function judgeDrills({ enabled, maxAgeMs, stores }: DrillFacts, nowMs: nu
     const { store, last, sound } = entry;
     const failed = failedDrill(entry);
     if (failed !== undefined) {
-      const measured = `a restore from ${store} would not give the data of ${failed.id ?? 'its newest backup'}: ${failed.reason ?? 'the drill gives no reason'}`;
+      const measured = `a restore from ${store} would not reproduce the data of ${failed.id ?? 'its newest backup'}: ${failed.reason ?? 'no reason was recorded'}`;
       return [{ code: 'drill-failed', subject: store, measured }];
     }
     const ageMs = enabled ? overdueMs(entry, maxAgeMs, nowMs) : undefined;
     if (ageMs === undefined) return [];
     const age = sound === undefined ? 'no drill has succeeded yet' : `the last successful drill is ${formatDurationShort(ageMs)} old`;
-    const why = last?.outcome === 'inconclusive' ? `; the last drill was not possible: ${last.reason ?? 'it gives no reason'}` : '';
+    const why = last?.outcome === 'inconclusive' ? `; the last drill could not run: ${last.reason ?? 'no reason was recorded'}` : '';
     return [
       { code: 'drill-overdue', subject: store, measured: `store ${store}: ${age}, the limit is ${formatDurationShort(maxAgeMs)}${why}` },
     ];

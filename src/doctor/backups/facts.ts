@@ -4,28 +4,28 @@ import type { DrillSurvey } from '../../verify/drill-survey.ts';
 type KnownBackup = Pick<SurveyedBackup, 'id' | 'timeMs' | 'suspect' | 'kubernetes'>;
 
 /**
- * What the judgement needs to know about the backups. The daemon has it in memory (ClusterStatus),
- * and a command gets it from a survey of the stores. Times are ms since 1970.
+ * The input for evaluating the backups. The daemon has it in memory (ClusterStatus), and a command gets it from an
+ * inventory of the stores. Times are in ms since the Unix epoch.
  */
 export interface BackupFacts {
-  /** For commands. Undefined: they need no `--cluster`. */
+  /** The cluster name for suggested commands. Undefined if they need no `--cluster`. */
   readonly cluster?: string | undefined;
   readonly maxAgeMs: number;
   readonly newest: KnownBackup | undefined;
   readonly newestComplete: KnownBackup | undefined;
   readonly unaccepted: SurveyResult['unaccepted'];
-  /** Why the backups are not of the running cluster. The daemon keeps histories apart instead, see `unaccepted`. */
+  /** Why the backups do not belong to the running cluster. The daemon keeps histories apart instead; see `unaccepted`. */
   readonly foreign?: string | undefined;
   /**
-   * Which backups count as `newestComplete`. `verified`: those that one store holds, verified, are
-   * enough. Default: `complete`, all its stores hold it.
+   * Which backups count as `newestComplete`. With `verified`, a verified copy in one store is enough. With `complete`,
+   * the default, all of the backup's stores must hold it.
    */
   readonly counted?: 'complete' | 'verified';
-  /** The last list of the stores. Undefined: the daemon has not listed them yet. */
+  /** The latest inventory of the stores. Undefined if the daemon has not listed them yet. */
   readonly survey: SurveyedStores | undefined;
   readonly disagreement: SurveyResult['proof']['disagreement'];
   readonly drills: DrillFacts;
-  /** Of the daemon. */
+  /** Only the daemon counts failures. */
   readonly consecutiveFailures?: number;
   readonly lastError?: Failure | undefined;
 }
@@ -40,7 +40,7 @@ export interface SurveyedStores {
 }
 
 export interface DrillFacts {
-  /** Whether there is a schedule: without one, no drill is overdue. */
+  /** Whether drills are scheduled. Without a schedule, no drill is overdue. */
   readonly enabled: boolean;
   readonly maxAgeMs: number;
   readonly stores: readonly DrillSurvey[];
@@ -52,7 +52,7 @@ export interface Failure {
   readonly hint?: string | undefined;
 }
 
-/** The error with its advice. */
+/** Formats an error with its hint. */
 export function failureText({ message, hint }: Failure): string {
   return hint === undefined ? message : `${message}; ${hint}`;
 }

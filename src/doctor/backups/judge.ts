@@ -1,7 +1,4 @@
-/**
- * Finds the problems of the backups. Pure and quick, because the daemon calls it for every answer of
- * /readyz and the status page.
- */
+/** Finds problems with the backups. It is pure and fast, because the daemon calls it for every request to /readyz and the status page. */
 import { formatDurationShort } from '../../config/units.ts';
 import { command as shellCommand } from '../../quote.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
@@ -10,11 +7,11 @@ import { judgeDrills } from './drills.ts';
 import { failureText, type BackupFacts, type SurveyedStores } from './facts.ts';
 import { judgeKeys } from './keys.ts';
 
-/** Another machine may have taken the backup, and its clock may differ this much. */
+/** A different host may have taken the backup, and its clock may be off by this much. */
 const CLOCK_SKEW_MS = 5 * 60_000;
-/** Ids in a finding. `list` has all. */
+/** The maximum number of IDs in a finding. `list` shows all of them. */
 const SHOWN = 3;
-/** As the alert EtcdWardenBackupUnproved. */
+/** Matches the threshold of the EtcdWardenBackupUnproved alert. */
 const UNPROVED_MS = 2 * 86_400_000;
 
 export function judgeBackups(facts: BackupFacts, nowMs: number): Finding[] {
@@ -25,7 +22,7 @@ export function judgeBackups(facts: BackupFacts, nowMs: number): Finding[] {
       code: 'verification-failed',
       subject: store,
       measured: `the newest backup on ${store}, ${id}, is damaged: ${reason}`,
-      steps: [{ title: 'Find the first damaged place', commands: [command('verify', id, facts)] }],
+      steps: [{ title: 'Locate the first damaged part', commands: [command('verify', id, facts)] }],
     });
   findings.push(...judgeDrills(facts.drills, nowMs));
   if (disagreement !== undefined) findings.push(disagreementFinding(disagreement));
@@ -41,18 +38,21 @@ export function judgeBackups(facts: BackupFacts, nowMs: number): Finding[] {
   if (doubted.length > 0) {
     const named = doubted.slice(-SHOWN).join(', ');
     const others = doubted.length > SHOWN ? ` and ${doubted.length - SHOWN} more` : '';
-    findings.push({ code: 'time-doubtful', measured: `the times of these backups contradict the content of others: ${named}${others}` });
+    findings.push({
+      code: 'time-doubtful',
+      measured: `the timestamps of these backups contradict the content of other backups: ${named}${others}`,
+    });
   }
   if (unaccepted !== undefined)
     findings.push({
       code: 'generation-unaccepted',
       measured:
-        'new backups are kept apart from the earlier ones, because the endpoints lead to another cluster or its history moved back; see `etcd-warden accept-cluster`',
+        'new backups are kept apart from the earlier ones, because the endpoints point to a different cluster or its history was rolled back; see `etcd-warden accept-cluster`',
     });
   if (foreign !== undefined)
     findings.push({
       code: 'generation-unaccepted',
-      measured: `the stored backups are not of this cluster: ${foreign}`,
+      measured: `the stored backups do not belong to this cluster: ${foreign}`,
       ...remedyWithNote(
         'If you restored or rebuilt the cluster, run `etcd-warden accept-cluster`.',
         'Otherwise correct the endpoints or the store.',
@@ -66,8 +66,8 @@ function disagreementFinding({ reason, wrong = [] }: NonNullable<BackupFacts['di
   if (names === '') return { code: 'members-disagree', measured: `members have different data: ${reason}` };
   return {
     code: 'members-disagree',
-    measured: `${names} had other data than most members when the last backup was compared: ${reason}`,
-    remedy: `Replace ${names}: the data of most members is right.`,
+    measured: `${names} had different data from the majority of the members when the last backup was compared: ${reason}`,
+    remedy: `Replace ${names}: the data of the majority is correct.`,
   };
 }
 
@@ -86,7 +86,7 @@ function judgeAge(facts: BackupFacts, nowMs: number): Finding[] {
     return [{ code: 'too-old', measured: `${age}${partial}${lastFailure(facts)}` }];
   }
   if (ageMs >= -CLOCK_SKEW_MS) return [];
-  const measured = `the date of the newest backup is ${formatDurationShort(-ageMs)} in the future: a clock is or was wrong`;
+  const measured = `the timestamp of the newest backup is ${formatDurationShort(-ageMs)} in the future: a clock is or was wrong`;
   return [{ code: 'future-backup', subject: id, measured }];
 }
 
@@ -102,20 +102,20 @@ function lastFailure({ lastError }: BackupFacts): string {
 function judgeStores({ survey, newest, maxAgeMs }: BackupFacts, nowMs: number): Finding[] {
   return (survey?.stores ?? []).flatMap(({ store, error, missing, newestVerifiedMs }): Finding[] => {
     if (error !== undefined) {
-      // Usually a disk that is not mounted. Retries do not help, so report this before backups are too old.
+      // This is usually a disk that is not mounted. Retries do not help, so report it before the backups get too old.
       if (error.code === 'store-missing')
         return [{ code: 'store-missing', subject: store, measured: `store ${store}: ${failureText(error)}` }];
-      // A slow store was only not waited for.
+      // A slow store has not failed: the inventory just did not wait for it.
       if (error.code === 'store-slow') return [];
       return [{ code: 'store-unreachable', subject: store, measured: `store ${store} cannot be listed: ${failureText(error)}` }];
     }
-    // A single missing copy is on its way, or an old one that retention will soon remove.
+    // A single missing copy is either still being made, or so old that retention will soon remove it.
     const isBehind = newest !== undefined && (newestVerifiedMs ?? -Infinity) < newest.timeMs;
     if (missing === 0 || !isBehind || nowMs - (newestVerifiedMs ?? -Infinity) <= maxAgeMs) return [];
     const newestHere =
       newestVerifiedMs === undefined
-        ? 'it has none that is verified'
-        : `its newest one is ${formatDurationShort(nowMs - newestVerifiedMs)} old`;
+        ? 'it has no verified backup'
+        : `its newest backup is ${formatDurationShort(nowMs - newestVerifiedMs)} old`;
     return [
       {
         code: 'copies-missing',
@@ -126,7 +126,7 @@ function judgeStores({ survey, newest, maxAgeMs }: BackupFacts, nowMs: number): 
   });
 }
 
-/** Only while members could still confirm a backup: with proofs off, or one a week, nothing is missing. */
+/** Reports only while members could still confirm a backup. With proofs disabled, or one backup a week, nothing is missing. */
 function judgeProof(facts: BackupFacts, nowMs: number): Finding[] {
   const { survey, drills } = facts;
   const { newestProvedMs, wanting = [] } = survey?.proof ?? {};
@@ -143,7 +143,7 @@ function judgeProof(facts: BackupFacts, nowMs: number): Finding[] {
     {
       code: 'backup-unproved',
       measured: `${last}; ${newest.id} has no proof yet${why}`,
-      steps: [{ title: 'See the reason', commands: [command('show', newest.id, facts)] }],
+      steps: [{ title: 'Show the reason', commands: [command('show', newest.id, facts)] }],
     },
   ];
 }
@@ -153,13 +153,13 @@ function judgeSignatures(survey: SurveyedStores | undefined): Finding[] {
   const newest = unsigned.at(-1);
   if (newest === undefined) return [];
   const which = unsigned.length === 1 ? `${newest} has` : `${unsigned.length} backups, the newest ${newest}, have`;
-  return [{ code: 'backup-unsigned', measured: `${which} no signature of a key in signing.trusted` }];
+  return [{ code: 'backup-unsigned', measured: `${which} no signature from a key in signing.trusted` }];
 }
 
-/** Needs no clock. */
+/** The result does not depend on the current time. */
 export function judgeAttempts({ lastError, consecutiveFailures = 1 }: Pick<BackupFacts, 'lastError' | 'consecutiveFailures'>): Finding[] {
   if (lastError === undefined) return [];
-  const attempts = consecutiveFailures > 1 ? `the last ${consecutiveFailures} attempts at a backup` : 'the last attempt at a backup';
+  const attempts = consecutiveFailures > 1 ? `the last ${consecutiveFailures} backup attempts` : 'the last backup attempt';
   return [{ code: 'backup-failed', measured: `${attempts} failed: ${failureText(lastError)}` }];
 }
 

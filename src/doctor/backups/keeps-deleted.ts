@@ -5,19 +5,19 @@ import type { Remark } from '../../store/types.ts';
 type Tools = Pick<JobContext, 'logger' | 'signal'>;
 
 export interface DeletedObjects {
-  /** As locked ones or as old versions. In doubt they stay. */
+  /** Whether deleted objects remain, as locked objects or as old versions. True if that is unknown. */
   readonly stay: boolean;
   readonly remark?: Remark;
 }
 
-/** Whether deleted objects stay in a store. */
+/** Checks whether a store retains deleted objects. */
 export async function deletedObjects(store: StoreConfig, { logger, signal }: Tools): Promise<DeletedObjects> {
   if (store.type === 'local') return { stay: false };
   if (store.type === 'azure') {
     const { deletedBlobs } = await import('../../store/azure/keeps-deleted.ts');
     return deletedBlobs(store, { logger }, signal).catch((error: unknown) => {
       signal.throwIfAborted();
-      logger.debug({ store: store.name, error }, 'the container does not tell whether it keeps deleted blobs');
+      logger.debug({ store: store.name, error }, 'cannot determine whether the container retains deleted blobs');
       return { stay: true };
     });
   }

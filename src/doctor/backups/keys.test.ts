@@ -17,8 +17,8 @@ function judged(kubernetes: KubernetesNeeds, readable?: string) {
   return judgeKeys({ id: 'b2', kubernetes }, readable, 'prod');
 }
 
-describe('keys of the API server', () => {
-  test('that read all data are no problem', () => {
+describe('API server encryption keys', () => {
+  test('that decrypt all data yield no finding', () => {
     const { unreadable: _, fault: _fault, ...key } = missing;
     expect(judged({ configuration, keys: [key], files: [{ path: '/ca.crt', what: 'ca', outcome: 'same' }] })).toEqual([]);
     expect(judgeKeys({ id: 'b2' }, undefined, undefined)).toEqual([]);
@@ -42,17 +42,20 @@ describe('keys of the API server', () => {
     ]);
   });
 
-  test('that could not be tried are a warning', () => {
+  test('that could not be tested are a warning', () => {
     const { tried: _, unreadable: _unreadable, fault: _fault, ...key } = missing;
     expect(judged({ untried: '/enc.yaml cannot be read: permission denied', keys: [key] })).toMatchObject([
-      { code: 'encryption-keys-untried', measured: 'the keys were not tried on backup b2: /enc.yaml cannot be read: permission denied' },
+      {
+        code: 'encryption-keys-untried',
+        measured: 'the encryption keys were not tested on backup b2: /enc.yaml cannot be read: permission denied',
+      },
     ]);
   });
 
   test.each([
-    ['ca', /has another CA$/],
-    ['service-account-key', /another key has signed the tokens/],
-  ] as const)('stored files of another cluster are named: %s', (what, text) => {
+    ['ca', /has a different CA$/],
+    ['service-account-key', /a different key signed the tokens/],
+  ] as const)('stored files of a different cluster are named: %s', (what, text) => {
     expect(judged({ files: [{ path: '/pki/x', what, outcome: 'other' }] })).toMatchObject([
       { code: 'files-of-other-cluster', subject: '/pki/x', measured: expect.stringMatching(text) as string },
     ]);

@@ -1,4 +1,4 @@
-/** Judges whether a restored API server could read the newest backup. The backup itself has tried the keys. */
+/** Evaluates whether a restored API server could decrypt the newest backup. The keys were tested when the backup was taken. */
 import type { SurveyedBackup } from '../../backup/survey.ts';
 import { faultsInWords } from '../../kubernetes/encryption/words.ts';
 import { command } from '../../quote.ts';
@@ -8,29 +8,29 @@ import type { Finding } from '../types.ts';
 type WithNeeds = Pick<SurveyedBackup, 'id' | 'kubernetes'>;
 
 /**
- * @param readable id of the last backup whose stored files have all keys that its data needed
- * @param cluster for commands
+ * @param readable the ID of the last backup whose stored files have all the encryption keys that its data needed
+ * @param cluster the cluster name for suggested commands
  */
 export function judgeKeys({ id, kubernetes }: WithNeeds, readable: string | undefined, cluster: string | undefined): Finding[] {
   if (kubernetes === undefined) return [];
   const { configuration, untried, files = [] } = kubernetes;
   const own = cluster === undefined ? [] : ['--cluster', cluster];
   const [first, ...others] = faultsInWords(kubernetes);
-  const again: Step = { title: 'Try the keys again', commands: [command('etcd-warden', 'backup', ...own)] };
+  const again: Step = { title: 'Test the encryption keys again', commands: [command('etcd-warden', 'backup', ...own)] };
   const older: Step[] =
     readable === undefined || readable === id
       ? []
       : [
           {
-            title: `Get the files of ${readable}, whose encryption configuration could read everything`,
+            title: `Get the files of ${readable}, whose encryption configuration could decrypt everything`,
             commands: [command('etcd-warden', 'export', readable, '--files', './machine', ...own)],
           },
         ];
   const restore: Step = {
     title: `Put the missing keys back into ${configuration?.path ?? 'the encryption configuration'}`,
-    where: 'every machine with an API server',
+    where: 'every API server host',
     commands: [],
-    notes: ['the first key of the list encrypts new objects, so the old ones belong below it. Then restart the API server'],
+    notes: ['the first key in the list encrypts new objects, so add the old keys below it. Then restart the API server'],
     decision: true,
   };
   return [
@@ -46,7 +46,7 @@ export function judgeKeys({ id, kubernetes }: WithNeeds, readable: string | unde
         ]),
     ...(untried === undefined
       ? []
-      : [{ code: 'encryption-keys-untried' as const, measured: `the keys were not tried on backup ${id}: ${untried}` }]),
+      : [{ code: 'encryption-keys-untried' as const, measured: `the encryption keys were not tested on backup ${id}: ${untried}` }]),
     ...files
       .filter(({ outcome }) => outcome === 'other')
       .map(({ path, what }) => ({
@@ -54,8 +54,8 @@ export function judgeKeys({ id, kubernetes }: WithNeeds, readable: string | unde
         subject: path,
         measured:
           what === 'ca'
-            ? `${path} is stored with backup ${id}, but the cluster has another CA`
-            : `${path} is stored with backup ${id}, but another key has signed the tokens in the cluster`,
+            ? `${path} is stored with backup ${id}, but the cluster has a different CA`
+            : `${path} is stored with backup ${id}, but a different key signed the tokens in the cluster`,
       })),
   ];
 }

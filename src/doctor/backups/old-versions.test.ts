@@ -9,11 +9,11 @@ const STORE = { ...storeConfig('', { bucket: 'my-bucket', prefix: 'etcd' }), end
 test.each<[string, LifecycleRule, boolean]>([
   ['for the whole bucket', RULE, true],
   ['without a filter', { ...RULE, Filter: undefined }, true],
-  ['for a folder around the backups', { ...RULE, Filter: { Prefix: 'et' } }, true],
-  ['for another folder', { ...RULE, Filter: { Prefix: 'logs/' } }, false],
-  ['for another folder, in the old form', { ...RULE, Filter: undefined, Prefix: 'logs/' }, false],
+  ['for a prefix that covers the backups', { ...RULE, Filter: { Prefix: 'et' } }, true],
+  ['for a different prefix', { ...RULE, Filter: { Prefix: 'logs/' } }, false],
+  ['for a different prefix, in the legacy format', { ...RULE, Filter: undefined, Prefix: 'logs/' }, false],
   ['for objects with a tag', { ...RULE, Filter: { Tag: { Key: 'a', Value: 'b' } } }, false],
-  ['that is switched off', { ...RULE, Status: 'Disabled' }, false],
+  ['that is disabled', { ...RULE, Status: 'Disabled' }, false],
   ['that removes only current versions', { ...RULE, NoncurrentVersionExpiration: undefined, Expiration: { Days: 30 } }, false],
 ])('a rule %s', (_, rule, removes) => {
   expect(removesOldVersions(rule, 'etcd/')).toBe(removes);
@@ -24,7 +24,7 @@ describe('a bucket that keeps old versions', () => {
 
   test('gets a command that keeps its other rules', () => {
     const { title, commands } = judge({ ID: 'logs', Status: 'Enabled', Prefix: 'logs/', Expiration: { Days: 3 } }).steps![0]!;
-    expect(title).toBe('Add a lifecycle rule; the command keeps the present ones');
+    expect(title).toBe('Add a lifecycle rule; the command keeps the existing rules');
     const [, document] = /^aws s3api put-bucket-lifecycle-configuration --bucket my-bucket --lifecycle-configuration '(.*)'$/.exec(
       commands[0]!,
     )!;
@@ -36,10 +36,10 @@ describe('a bucket that keeps old versions', () => {
     });
   });
 
-  test('with many rules gets only the new one', () => {
+  test('with many rules gets only the new rule', () => {
     const { title, commands } = judge(...Array.from({ length: 11 }, (_, index) => ({ ...RULE, ID: `r${index}`, Filter: { Prefix: 'x' } })))
       .steps![0]!;
-    expect(title).toBe('Add this rule to the other 11 of the bucket');
+    expect(title).toBe('Add this rule to the 11 existing rules of the bucket');
     expect(commands[0]).toMatch(/^\{"ID":"etcd-warden-old-versions"/);
   });
 

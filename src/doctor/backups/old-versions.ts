@@ -1,4 +1,4 @@
-/** Judges what a bucket with versioning does with deleted backups. */
+/** Evaluates what a versioned bucket does with deleted backups. */
 import type { LifecycleRule } from '@aws-sdk/client-s3';
 import type { S3StoreConfig } from '../../config/types.ts';
 import { quote } from '../../quote.ts';
@@ -6,11 +6,11 @@ import type { Step } from '../../step.ts';
 import type { Finding } from '../types.ts';
 
 export interface BucketFacts {
-  /** What becomes of a deleted backup. `kept`: it becomes an old version and stays. */
+  /** What happens to a deleted backup. With `kept`, it remains as a noncurrent version. */
   readonly versions: 'not-kept' | 'removed' | 'kept' | 'unknown';
-  /** Object Lock: a test object could stay for years. */
+  /** With Object Lock, a test object could remain for years. */
   readonly lock: 'on' | 'off' | 'unknown';
-  /** With `kept`: the present rules. Undefined if the server has no lifecycle rules. */
+  /** The existing lifecycle rules, if `versions` is `kept`. Undefined if the server does not support lifecycle rules. */
   readonly rules?: readonly LifecycleRule[] | undefined;
   readonly gaps: readonly string[];
 }
@@ -19,9 +19,9 @@ const ID = 'etcd-warden-old-versions';
 /** A command with more rules is too long to read. */
 const MOST_RULES = 10;
 
-/** @param prefix `''`, or the prefix of the store with a slash at its end */
+/** @param prefix `''`, or the store's prefix with a trailing slash */
 export function removesOldVersions({ Status, NoncurrentVersionExpiration, Filter, Prefix }: LifecycleRule, prefix: string): boolean {
-  // Backups have no tags. Only rules for other sizes could miss them, and those are rare.
+  // Backups have no tags. Otherwise only a rule with a size filter could miss them, and such rules are rare.
   const tagged = Filter?.Tag !== undefined || (Filter?.And?.Tags?.length ?? 0) > 0;
   const covered = Filter?.Prefix ?? Filter?.And?.Prefix ?? Prefix ?? '';
   return Status === 'Enabled' && NoncurrentVersionExpiration !== undefined && !tagged && prefix.startsWith(covered);
@@ -39,8 +39,8 @@ export function judgeVersions(store: S3StoreConfig, { versions, rules, lock }: B
         steps: [addRule(store, rules)],
       },
     ];
-  const measured = `bucket ${bucket} has versioning, and its server has no lifecycle rules`;
-  if (lock !== 'off') return [{ ...found, measured, remedy: 'Delete old versions of removed backups yourself.' }];
+  const measured = `bucket ${bucket} has versioning, and its server does not support lifecycle rules`;
+  if (lock !== 'off') return [{ ...found, measured, remedy: 'Delete old versions of removed backups manually.' }];
   const suspend = {
     title: 'Suspend versioning',
     commands: [aws(store, 'put-bucket-versioning', '--versioning-configuration Status=Suspended')],
@@ -48,7 +48,7 @@ export function judgeVersions(store: S3StoreConfig, { versions, rules, lock }: B
   return [{ ...found, measured, remedy: 'Suspend versioning of this bucket, and delete its old versions.', steps: [suspend] }];
 }
 
-/** The call replaces all rules, so the command has the present ones too. */
+/** The API call replaces all rules, so the command includes the existing ones. */
 function addRule(store: S3StoreConfig, rules: readonly LifecycleRule[]): Step {
   const rule: LifecycleRule = {
     ID,
@@ -60,13 +60,13 @@ function addRule(store: S3StoreConfig, rules: readonly LifecycleRule[]): Step {
   };
   const others = rules.filter((each) => each.ID !== ID).map(withFilter);
   if (others.length > MOST_RULES)
-    return { title: `Add this rule to the other ${others.length} of the bucket`, commands: [JSON.stringify(rule)] };
-  const title = others.length === 0 ? 'Add a lifecycle rule' : 'Add a lifecycle rule; the command keeps the present ones';
+    return { title: `Add this rule to the ${others.length} existing rules of the bucket`, commands: [JSON.stringify(rule)] };
+  const title = others.length === 0 ? 'Add a lifecycle rule' : 'Add a lifecycle rule; the command keeps the existing rules';
   const document = quote(JSON.stringify({ Rules: [...others, rule] }));
   return { title, commands: [aws(store, 'put-bucket-lifecycle-configuration', `--lifecycle-configuration ${document}`)] };
 }
 
-/** S3 refuses old rules, which have a prefix without a filter, beside new ones. */
+/** S3 rejects legacy rules, which have a prefix but no filter, when they are mixed with new ones. */
 function withFilter({ Prefix, ...rule }: LifecycleRule): LifecycleRule {
   return { ...rule, Filter: rule.Filter ?? { Prefix: Prefix ?? '' } };
 }

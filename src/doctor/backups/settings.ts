@@ -1,4 +1,4 @@
-/** Looks at the stores themselves: what buckets do with deleted backups, and which disk holds folders. */
+/** Inspects the stores themselves: what buckets do with deleted backups, and which disk holds each local store. */
 import type { S3StoreConfig, StoreConfig } from '../../config/types.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Finding, Scene } from '../types.ts';
@@ -8,7 +8,7 @@ import { findSharedDevices } from './shared-devices.ts';
 export interface StoreSettings {
   readonly findings: readonly Finding[];
   readonly gaps: readonly string[];
-  /** By the name of the store. Without those that an earlier examination found in order. */
+  /** Facts by store name. Buckets that passed an earlier doctor run are omitted. */
   readonly buckets: ReadonlyMap<string, BucketFacts>;
 }
 
@@ -27,7 +27,7 @@ export async function examineSettings(scene: Scene, stores: readonly StoreConfig
       buckets.set(store.name, known);
       const problems = judgeVersions(store, known);
       findings.push(...problems);
-      // A person who adds the missing rule or right wants to see the result soon.
+      // Only buckets that pass are cached: an operator who adds the missing rule or permission wants to see the result soon.
       if (problems.length === 0 && known.gaps.length === 0) inOrder.add(addressOf(store));
     }
   }
@@ -37,7 +37,7 @@ export async function examineSettings(scene: Scene, stores: readonly StoreConfig
   return { findings, gaps: [...buckets.values()].flatMap(({ gaps }) => gaps), buckets };
 }
 
-/** The daemon asks a bucket again after each backup. */
+/** The cache is valid until the next backup, after which the daemon queries each bucket again. */
 function rememberedIn({ by, memory, newestBackup }: Scene): Set<string> {
   const { backup, value } = memory.learned.backups ?? {};
   const isFresh = by === 'schedule' && newestBackup !== undefined && backup === newestBackup && Array.isArray(value);

@@ -4,8 +4,8 @@ import { dataDirBeside } from '../../platform/shared-device.ts';
 import type { Finding } from '../types.ts';
 
 /**
- * Finds local stores on the disk of an etcd of this machine. A slow backup there is harmless if
- * another store has a copy elsewhere.
+ * Finds local stores that share a disk with etcd on this host. A rate-limited backup there is harmless if another store
+ * has a copy elsewhere.
  */
 export async function findSharedDevices(
   { backup: { maxRate }, dataDir }: Pick<ClusterConfig, 'backup' | 'dataDir'>,
@@ -17,7 +17,7 @@ export async function findSharedDevices(
     if (store.type !== 'local') continue;
     const shared = await dataDirBeside(store.path, dataDir, wanted);
     if (shared === undefined) continue;
-    const measured = `store ${store.name} (${store.path}) is on the same disk as ${shared}, the data directory of etcd`;
+    const measured = `store ${store.name} (${store.path}) is on the same disk as ${shared}, the etcd data directory`;
     findings.push({ code: 'shared-device', subject: store.name, measured });
   }
   return maxRate > 0 && findings.length < stores.length ? [] : findings;

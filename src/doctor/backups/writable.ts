@@ -1,4 +1,4 @@
-/** Writes a small object to each store, and deletes it. Only for `doctor` by hand. */
+/** Writes a small object to each store and deletes it. Only a manual `doctor` run does this. */
 import type { JobContext } from '../../context.ts';
 import { asError, errorDetails } from '../../errors.ts';
 import { mixedOwners } from '../../store/local/owners.ts';
@@ -7,20 +7,20 @@ import type { Store } from '../../store/types.ts';
 import type { Finding } from '../types.ts';
 import { failureText } from './facts.ts';
 
-/** The retries of a store can take minutes, but a person waits for this. */
+/** A store's retries can take minutes, but an operator is waiting for the result. */
 const DEADLINE_MS = 30_000;
 
 export interface Trial {
   readonly finding?: Finding;
-  /** For the line that is always shown. */
+  /** A note for the summary line, which is always shown. */
   readonly note?: string;
   /** What could not be measured. */
   readonly gap?: string;
 }
 
 /**
- * @param nextBytes the likely size of the next backup: a folder must have room for it
- * @throws only when the signal of the context aborts
+ * @param nextBytes the expected size of the next backup, for which a local store must have space
+ * @throws only when the context's signal aborts
  */
 export async function tryWriting(store: Store, nextBytes: number, context: Pick<JobContext, 'signal' | 'progress'>): Promise<Trial> {
   const { name } = store;
@@ -35,13 +35,13 @@ export async function tryWriting(store: Store, nextBytes: number, context: Pick<
     const mixed = error === undefined && store.kind === 'local' ? await mixedOwners(store.location) : undefined;
     if (mixed !== undefined) return refused(mixed);
     if (error === undefined) return {};
-    // Some users have no right to delete, and remove old backups on another machine.
+    // Some users grant no delete permission, and prune from a different host.
     if (done.includes('read') && done.includes('list'))
-      return { note: `${name} does not let etcd-warden delete, so a small test object stays there` };
+      return { note: `${name} does not permit etcd-warden to delete, so a small test object remains there` };
     return refused(failureText(error));
   } catch (thrown) {
     context.signal.throwIfAborted();
-    if (signal.aborted) return refused(`a small object was not written and read within ${DEADLINE_MS / 1000} s`);
+    if (signal.aborted) return refused(`a small object could not be written and read back within ${DEADLINE_MS / 1000} s`);
     return refused(failureText(errorDetails(asError(thrown))));
   }
 }

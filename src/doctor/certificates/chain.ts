@@ -1,18 +1,18 @@
-/** Reads certificates from files and chains, and finds the authorities behind them. */
+/** Reads certificates from files and chains, and finds the CAs that issued them. */
 import { X509Certificate } from 'node:crypto';
 import { readCertificates } from '../../config/files.ts';
 
 const PEM = /-----BEGIN (?:TRUSTED )?CERTIFICATE-----[^-]+-----END (?:TRUSTED )?CERTIFICATE-----/g;
 
-/** @throws the error of the file, or of its first certificate */
+/** @throws if the file cannot be read or a certificate in it cannot be parsed */
 export function certificatesIn(file: string): X509Certificate[] {
   return (readCertificates(file).match(PEM) ?? []).map((pem) => new X509Certificate(pem));
 }
 
-/** A longer chain is not from this world: it could have a circle. */
+/** A longer chain is unrealistic, and may contain a cycle. */
 const LONGEST_CHAIN = 8;
 
-/** What a server sent after its own certificate. */
+/** Returns the chain that a server sent after its own certificate. */
 export function sentWith(certificate: X509Certificate): X509Certificate[] {
   const chain: X509Certificate[] = [];
   for (let next = certificate.issuerCertificate; next !== undefined && chain.length < LONGEST_CHAIN; next = next.issuerCertificate)
@@ -20,7 +20,7 @@ export function sentWith(certificate: X509Certificate): X509Certificate[] {
   return chain;
 }
 
-/** The authorities that signed the certificate, the nearest first, as far as `known` has them. */
+/** Returns the CAs that signed the certificate, the direct issuer first, as far as `known` contains them. */
 export function authoritiesOf(certificate: X509Certificate, known: readonly X509Certificate[]): X509Certificate[] {
   const found: X509Certificate[] = [];
   for (let current = certificate; found.length < LONGEST_CHAIN;) {
@@ -32,15 +32,12 @@ export function authoritiesOf(certificate: X509Certificate, known: readonly X509
   return found;
 }
 
-/** The common name, or else the whole name. */
+/** Returns the common name, or else the full distinguished name. */
 export function nameIn(distinguished: string): string {
   return /^CN=(.+)$/mu.exec(distinguished)?.[1] ?? distinguished.replaceAll('\n', ', ');
 }
 
-/**
- * With --auto-tls and --peer-auto-tls each etcd makes its own certificate, which its peers do not
- * check.
- */
+/** With --auto-tls and --peer-auto-tls, each etcd generates a self-signed certificate, which its peers do not verify. */
 export function isAutomatic({ subject, issuer }: Pick<X509Certificate, 'subject' | 'issuer'>): boolean {
   return subject === 'O=etcd' && issuer === subject;
 }

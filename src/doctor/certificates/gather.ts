@@ -1,4 +1,4 @@
-/** Collects the certificates of a cluster: those of its ports, their authorities, and ours. */
+/** Collects the certificates of a cluster: those on its ports, their CAs, and etcd-warden's client certificate. */
 import type { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { inParallel } from '../../catalog/scan.ts';
@@ -10,7 +10,7 @@ import { shownCertificate } from './handshake.ts';
 import type { Port } from './ports.ts';
 import type { SeenCertificate } from './types.ts';
 
-/** Simultaneous handshakes: all ports of a cluster of four. */
+/** The number of concurrent handshakes, enough for all ports of a four-member cluster. */
 const HANDSHAKES = 8;
 
 type Access = Pick<ClusterAccess, 'tls' | 'dialTimeoutMs'>;
@@ -23,7 +23,7 @@ export interface Gathered {
 interface Shown {
   readonly port: Port;
   readonly certificate: X509Certificate;
-  /** The nearest first. Empty if neither the chain nor our CA file has the authority. */
+  /** The direct issuer comes first. Empty if the CA is neither in the chain nor in the configured CA file. */
   readonly authorities: readonly X509Certificate[];
 }
 
@@ -87,8 +87,8 @@ function factsOf(kind: CertificateKind, certificate: X509Certificate, place: str
 }
 
 /**
- * Only for members that do not work. Otherwise the others accept the certificate, whatever it says:
- * etcd may expect another name (--discovery-srv), or trust several authorities.
+ * Applies only to unhealthy members. The certificate of a healthy member is evidently accepted, whatever it contains:
+ * etcd may expect a different name (--discovery-srv), or trust several CAs.
  */
 function whyUnfit(one: Shown, all: readonly Shown[], tls: NonNullable<Access['tls']>): string | undefined {
   const { port, certificate, authorities } = one;
@@ -96,7 +96,7 @@ function whyUnfit(one: Shown, all: readonly Shown[], tls: NonNullable<Access['tl
   const signer = nameIn(certificate.issuer);
   if (port.kind === 'server') {
     const expected = tls.serverName ?? port.endpoint.host;
-    if (!isFor(certificate, expected)) return `it is not valid for ${expected}, but for ${namesOf(certificate)}`;
+    if (!isFor(certificate, expected)) return `it is not valid for ${expected}, only for ${namesOf(certificate)}`;
     return tls.caFile === undefined || authorities.length > 0
       ? undefined
       : `it was signed by ${signer}, which ${tls.caFile} does not contain`;
@@ -106,10 +106,10 @@ function whyUnfit(one: Shown, all: readonly Shown[], tls: NonNullable<Access['tl
   if (first === undefined) return undefined;
   const { host } = port.endpoint;
   if (!isFor(certificate, host) && others.every((other) => isFor(other.certificate, other.port.endpoint.host)))
-    return `it is not valid for ${host}, but for ${namesOf(certificate)}`;
+    return `it is not valid for ${host}, only for ${namesOf(certificate)}`;
   if (others.some((other) => sameSigner(other, one))) return undefined;
   const theirs = nameIn(first.certificate.issuer);
-  return `it was signed by ${signer}, those of the other members by ${theirs === signer ? 'another authority of the same name' : theirs}`;
+  return `it was signed by ${signer}, but those of the other members by ${theirs === signer ? 'a different CA with the same name' : theirs}`;
 }
 
 function isFor(certificate: X509Certificate, host: string): boolean {
@@ -120,7 +120,7 @@ function sameSigner(a: Shown, b: Shown): boolean {
   return a.certificate.issuer === b.certificate.issuer && a.authorities[0]?.fingerprint256 === b.authorities[0]?.fingerprint256;
 }
 
-/** Such as `10.0.0.1, m1.example`. */
+/** Lists the names that a certificate is valid for, such as `10.0.0.1, m1.example`. */
 function namesOf({ subjectAltName, subject }: X509Certificate): string {
   return subjectAltName?.replaceAll(/(?:DNS|IP Address):/gu, '') ?? nameIn(subject);
 }

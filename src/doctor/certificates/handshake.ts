@@ -1,4 +1,4 @@
-/** Reads the certificate that a TLS port shows. Sends no certificate, no password and no request. */
+/** Reads the certificate that a TLS port presents. Sends no certificate, password or request. */
 import type { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { connect, createSecureContext } from 'node:tls';
@@ -8,19 +8,19 @@ import type { Endpoint } from '../../etcd/endpoint.ts';
 export interface HandshakeOptions {
   readonly signal: AbortSignal;
   readonly timeoutMs: number;
-  /** Default: the host, if it is a name. */
+  /** Defaults to the host, unless that is an IP address. */
   readonly serverName?: string | undefined;
 }
 
-/** Nothing is verified here, so no authorities are loaded. */
+/** Nothing is verified here, so no CAs are loaded. */
 let trustless: ReturnType<typeof createSecureContext> | undefined;
 
 /**
- * The certificate may have expired, and the port may demand one of ours. With TLS 1.3 the server
- * refuses us after the handshake, with TLS 1.2 during it, and then Node reports only the refusal.
- * So the certificate is read earlier: OpenSSL reports the OCSP answer, or that there is none, as
- * soon as it has the server's messages.
- * @returns the certificate, or why there is none
+ * The certificate may have expired, and the port may require a client certificate. With TLS 1.3 the server rejects the
+ * client after the handshake. With TLS 1.2 it does so during the handshake, and Node reports only the rejection. So the
+ * certificate is read earlier: OpenSSL reports the OCSP response, or its absence, as soon as it has received the
+ * server's messages.
+ * @returns the certificate, or the reason why there is none
  */
 export async function shownCertificate(
   { host, port }: Pick<Endpoint, 'host' | 'port'>,
@@ -38,14 +38,13 @@ export async function shownCertificate(
     requestOCSP: true,
     ...(servername === undefined ? {} : { servername }),
   });
-  // Only once: Node takes the certificate out of the chain when it returns it.
+  // Read it only once: Node removes the certificate from the chain when it returns it.
   socket.once('OCSPResponse', () => (found = socket.getPeerX509Certificate()));
-  // Wait for the end of the handshake, because OpenSSL must not lose its connection inside of the
-  // event above.
-  socket.once('secureConnect', () => resolve('the port shows no certificate'));
+  // Wait for the handshake to finish, because OpenSSL must not lose its connection inside the event handler above.
+  socket.once('secureConnect', () => resolve('the port presents no certificate'));
   socket.on('error', (error) => resolve(asError(error).message));
   socket.once('close', () => resolve('the port closed the connection'));
-  const timer = setTimeout(() => resolve(`no answer within ${timeoutMs} ms`), timeoutMs);
+  const timer = setTimeout(() => resolve(`no response within ${timeoutMs} ms`), timeoutMs);
   const stop = (): void => resolve('interrupted');
   signal.addEventListener('abort', stop, { once: true });
   if (signal.aborted) stop();

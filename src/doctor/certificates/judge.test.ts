@@ -6,7 +6,7 @@ const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
 const NOW = Date.UTC(2026, 5, 1);
 
-/** A certificate that lives `life` and has `left` of it. */
+/** Builds a certificate with the lifetime `life`, of which `left` remains. */
 function seen(life: number, left: number, part: Partial<SeenCertificate> = {}): SeenCertificate {
   const { kind = 'server', member = 'm1' } = part;
   const untilMs = NOW + left;
@@ -26,7 +26,7 @@ function seen(life: number, left: number, part: Partial<SeenCertificate> = {}): 
 const judged = (...certificates: SeenCertificate[]) => judgeCertificates(certificates, { nowMs: NOW });
 const codes = (...certificates: SeenCertificate[]) => judged(...certificates).map(({ code }) => code.replace('certificate-', ''));
 
-describe('when a certificate is worth a warning', () => {
+describe('expiry warning thresholds', () => {
   test.each([
     ['a year, as from kubeadm', 365 * DAY, 31 * DAY, []],
     ['a year, as from kubeadm', 365 * DAY, 29 * DAY, ['expires-soon']],
@@ -38,10 +38,10 @@ describe('when a certificate is worth a warning', () => {
     ['a day, renewed when 8 hours are left', DAY, HOUR, ['expires-soon']],
     ['a day, renewed when 8 hours are left', DAY, HOUR / 4, ['expires-very-soon']],
     ['ten years', 3650 * DAY, 60 * DAY, []],
-    ['a year, from tomorrow on', 365 * DAY, 366 * DAY, ['not-yet-valid']],
+    ['a year, valid from tomorrow', 365 * DAY, 366 * DAY, ['not-yet-valid']],
   ])('%s', (_, life, left, expected) => expect(codes(seen(life, left))).toEqual(expected));
 
-  test('an authority of ten years needs half a year, because all members and clients must learn the next one', () => {
+  test('a ten-year CA is reported half a year ahead, because all members and clients must trust its successor', () => {
     const authority = (left: number) => seen(3650 * DAY, left, { kind: 'ca', member: undefined, subject: 'etcd-ca' });
     expect(codes(authority(181 * DAY))).toEqual([]);
     expect(codes(authority(179 * DAY))).toEqual(['expires-soon']);
@@ -49,20 +49,20 @@ describe('when a certificate is worth a warning', () => {
   });
 });
 
-test('a certificate that only etcd-warden refuses is no reason to issue a new one', () => {
+test('a certificate that only etcd-warden rejects does not need to be reissued', () => {
   const unfit = 'it was signed by a, which /b.crt does not contain';
   const [ours] = judged(seen(365 * DAY, 300 * DAY, { member: undefined, unfit, place: 'https://10.0.0.1:2379' }));
   expect(ours).toMatchObject({
     code: 'certificate-unfit',
-    measured: `etcd-warden refuses the certificate of https://10.0.0.1:2379 (client port): ${unfit}`,
+    measured: `etcd-warden rejects the certificate of https://10.0.0.1:2379 (client port): ${unfit}`,
     remedy: expect.stringContaining('`tls.caFile` (--cacert)') as string,
   });
   const [theirs] = judged(seen(365 * DAY, 300 * DAY, { unfit }));
-  expect(theirs?.measured).toMatch(/^others refuse the certificate of m1/);
+  expect(theirs?.measured).toMatch(/^members or clients reject the certificate of m1/);
   expect(theirs).not.toHaveProperty('remedy');
 });
 
-test('certificates with the same problem are one finding, the first to expire first, and each certificate once', () => {
+test('certificates with the same problem form one finding, ordered by expiry and listed once each', () => {
   const shared = { fingerprint: 'shared' };
   const findings = judged(
     seen(365 * DAY, 20 * DAY, shared),
@@ -77,15 +77,15 @@ test('certificates with the same problem are one finding, the first to expire fi
       measured: 'the certificate of m2 (client port) expires on 2026-06-13 00:00 UTC, in 12d',
       evidence: ['the certificate of m1 (client port) and m1 (peer port) expires on 2026-06-21 00:00 UTC, in 20d'],
       remedy:
-        'Replace the files of --cert-file and --key-file, and of --peer-cert-file and --peer-key-file on m2, m1 before 2026-06-13. etcd needs no restart, because it reads them at each new connection.',
+        'Replace the files of --cert-file and --key-file, and of --peer-cert-file and --peer-key-file on m2, m1 before 2026-06-13. etcd needs no restart, because it reads them for each new connection.',
     },
   ]);
 });
 
-describe('the remedy fits the platform that the certificates show', () => {
+describe('the remedy fits the platform that the certificates indicate', () => {
   const kubeadm = { issuer: 'etcd-ca', subject: 'cp-1' };
 
-  test('kubeadm: the certificates of each machine, without a restart of etcd', () => {
+  test('kubeadm renews the certificates on each host, without an etcd restart', () => {
     const [finding] = judged(
       seen(365 * DAY, -DAY, kubeadm),
       seen(365 * DAY, -DAY, { ...kubeadm, kind: 'peer' }),
@@ -97,11 +97,11 @@ describe('the remedy fits the platform that the certificates show', () => {
     ]);
   });
 
-  test('Kubespray has an authority of the same name, but renews in another way', () => {
+  test('Kubespray has a CA with the same name, but renews differently', () => {
     expect(judged(seen(365 * DAY, -DAY, { issuer: 'etcd-ca', subject: 'etcd-member-node1' }))[0]?.steps).toBeUndefined();
   });
 
-  test('RKE2 and k3s renew at a restart', () => {
+  test('RKE2 and k3s renew on restart', () => {
     const old = seen(365 * DAY, -DAY, { issuer: 'etcd-server-ca@1749726675', subject: 'etcd-server' });
     const commands = (files: string[]) => judgeCertificates([old], { nowMs: NOW, files })[0]?.steps?.[0]?.commands;
     expect(commands(['/var/lib/rancher/k3s/server/tls/etcd/client.crt'])).toEqual(['systemctl restart k3s']);
@@ -109,7 +109,7 @@ describe('the remedy fits the platform that the certificates show', () => {
     expect(commands(['/etc/etcd-warden/client.crt'])?.[0]).toMatch('systemctl restart rke2-server');
   });
 
-  test('our own certificate has a name in kubeadm too', () => {
+  test('the etcd-warden client certificate can be renewed with kubeadm too', () => {
     const own = { ...kubeadm, kind: 'client', member: undefined } as const;
     const [finding] = judged(seen(365 * DAY, DAY, { ...own, place: '/etc/kubernetes/pki/etcd/healthcheck-client.crt' }));
     expect(finding).toMatchObject({
@@ -122,7 +122,7 @@ describe('the remedy fits the platform that the certificates show', () => {
   });
 });
 
-test('for metrics, the first expiry of each kind counts', () => {
+test('metrics report the earliest expiry of each kind', () => {
   const all = [seen(DAY, 3 * HOUR), seen(DAY, HOUR, { member: 'm2' }), seen(DAY, 2 * HOUR, { kind: 'peer' })];
   expect(expiriesOf(all)).toEqual({ server: NOW + HOUR, peer: NOW + 2 * HOUR });
 });

@@ -1,4 +1,4 @@
-/** Judges certificates by their dates. Pure. */
+/** Evaluates certificates by their validity periods. Pure. */
 import { formatDurationShort } from '../../config/units.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import type { CertificateKind, Finding } from '../types.ts';
@@ -8,20 +8,20 @@ import type { SeenCertificate } from './types.ts';
 const DAY_MS = 24 * 60 * 60_000;
 
 /**
- * An automatic renewal comes earlier: cert-manager and ACME clients renew when a third of the
- * lifetime is left, RKE2 and k3s at each start in the last 90 days (newer releases: 120). kubeadm
- * renews its certificates of a year only at an upgrade or by hand. So less than a twelfth means
- * that a renewal failed or was forgotten: 30 days of a year, 7 days of 90, 2 hours of a day.
+ * Automatic renewal happens earlier: cert-manager and ACME clients renew when a third of the lifetime is left, RKE2 and
+ * k3s at each start in the last 90 days (120 in newer releases). kubeadm renews its one-year certificates only during
+ * an upgrade or on request. So less than a twelfth means that a renewal failed or was forgotten: 30 days of a year, 7
+ * days of 90, 2 hours of a day.
  */
 const SHARE = 1 / 12;
 const SOON_MS = 30 * DAY_MS;
-/** All members and clients must learn to trust a new authority, which takes restarts and planning. */
+/** All members and clients must trust a new CA, which takes restarts and planning. */
 const AUTHORITY_SOON_MS = 180 * DAY_MS;
-/** Of the time above. */
+/** The fraction of the warning period below which an expiry becomes urgent. */
 const VERY_SOON = 1 / 4;
 
 type Code = Extract<Finding['code'], `certificate-${string}`>;
-/** Problems of one owner have the same remedy. */
+/** Problems with the same owner have the same remedy. */
 type Owner = 'members' | 'authority' | 'us';
 
 export function judgeCertificates(
@@ -29,7 +29,7 @@ export function judgeCertificates(
   {
     nowMs,
     files = [],
-  }: { readonly nowMs: number; /** Of our configuration. Their paths can tell the platform. */ readonly files?: readonly string[] },
+  }: { readonly nowMs: number; /** The configured TLS files. Their paths can indicate the platform. */ readonly files?: readonly string[] },
 ): Finding[] {
   const platform = platformOf(seen, files);
   const ill = seen.flatMap((one) => {
@@ -51,14 +51,14 @@ export function judgeCertificates(
   });
 }
 
-/** At configured addresses of unknown members, only etcd-warden has refused a certificate. The members may be well. */
+/** At a configured endpoint whose member is unknown, only etcd-warden has rejected the certificate. The members may be healthy. */
 function isOnlyOurView(code: Code, certificates: readonly SeenCertificate[]): boolean {
   return code === 'certificate-unfit' && certificates.every(({ member }) => member === undefined);
 }
 
 const OUR_SETTINGS = remedyWithNote(
-  'Correct the settings of etcd-warden: `tls.caFile` (--cacert) needs the authority that signed the certificate, and `endpoints` a name or an address from it, or `tls.serverName` (--tls-server-name) such a name.',
-  'Issue a new certificate only if other clients refuse this one too.',
+  'Fix the etcd-warden settings: `tls.caFile` (--cacert) must contain the CA that signed the certificate, and `endpoints` or `tls.serverName` (--tls-server-name) must match a name or address in the certificate.',
+  'Issue a new certificate only if other clients reject this one too.',
 );
 
 export function expiriesOf(seen: readonly SeenCertificate[]): Partial<Record<CertificateKind, number>> {
@@ -87,13 +87,14 @@ function subjectOf(certificates: readonly SeenCertificate[]): string {
     .join(', ');
 }
 
-/** One sentence for each certificate, also if several ports show it. */
+/** Returns one sentence per certificate, even if several ports present it. */
 function sentencesOf(code: Code, certificates: readonly SeenCertificate[], nowMs: number): string[] {
   const distinct = Map.groupBy(certificates, ({ fingerprint, unfit }) => `${fingerprint} ${unfit}`);
   return [...distinct.values()].map((places) => {
     const { fromMs, untilMs, unfit } = places[0]!;
     const what = whatOf(places);
-    if (code === 'certificate-unfit') return `${isOnlyOurView(code, places) ? 'etcd-warden refuses' : 'others refuse'} ${what}: ${unfit}`;
+    if (code === 'certificate-unfit')
+      return `${isOnlyOurView(code, places) ? 'etcd-warden rejects' : 'members or clients reject'} ${what}: ${unfit}`;
     if (code === 'certificate-not-yet-valid')
       return `${what} is valid only from ${timeText(fromMs)}, in ${formatDurationShort(fromMs - nowMs)}`;
     return untilMs <= nowMs
@@ -104,14 +105,14 @@ function sentencesOf(code: Code, certificates: readonly SeenCertificate[], nowMs
 
 function whatOf(places: readonly SeenCertificate[]): string {
   const { kind, subject, place } = places[0]!;
-  if (kind === 'ca') return `the authority ${subject} (${place})`;
-  if (kind === 'client') return `our client certificate ${place}`;
+  if (kind === 'ca') return `the CA ${subject} (${place})`;
+  if (kind === 'client') return `the etcd-warden client certificate ${place}`;
   const ports = Map.groupBy(places, (one) => (one.kind === 'peer' ? 'peer port' : 'client port'));
   const owners = [...ports].map(([port, ones]) => `${ones.map(({ member, place: address }) => member ?? address).join(', ')} (${port})`);
   return `the certificate of ${owners.join(' and ')}`;
 }
 
-/** To the minute, because some certificates live only hours. */
+/** Formats a time to the minute, because some certificates are valid for only hours. */
 export function timeText(ms: number): string {
   return `${new Date(ms).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
 }

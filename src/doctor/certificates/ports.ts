@@ -1,4 +1,4 @@
-/** Which TLS ports of a cluster to ask for their certificate. */
+/** Selects the TLS ports of a cluster whose certificates are checked. */
 import type { Endpoint } from '../../etcd/endpoint.ts';
 import { parseEndpoint, whyNotDial } from '../../etcd/endpoint.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
@@ -9,17 +9,17 @@ export interface Port {
   /** Undefined for a configured address that no known member has. */
   readonly member: string | undefined;
   readonly endpoint: Endpoint;
-  /** The member takes part in the cluster, so others accept its certificate. */
+  /** Whether the member participates in the cluster, which shows that its certificate is accepted. */
   readonly works: boolean;
 }
 
 export interface Ports {
   readonly ports: readonly Port[];
-  /** Ports that must not be dialled from here, and why. */
+  /** Ports that must not be dialed from this host, with the reason. */
   readonly skipped: readonly string[];
 }
 
-/** @param view undefined if no member answers, perhaps because their certificates have expired */
+/** @param view undefined if no member responds, perhaps because the certificates have expired */
 export function portsOf(view: Pick<ClusterView, 'members' | 'silent'> | undefined, configured: readonly Endpoint[]): Ports {
   const skipped: string[] = [];
   const ports: Port[] = [];
@@ -30,13 +30,12 @@ export function portsOf(view: Pick<ClusterView, 'members' | 'silent'> | undefine
     if (!member.started) continue;
     const label = labelOf(member);
     const works = isWorking(member);
-    // All addresses of a member show the same certificate (--cert-file, --peer-cert-file), so one
-    // is enough.
+    // All addresses of a member present the same certificate (--cert-file, --peer-cert-file), so one address is enough.
     if (member.askedAt !== undefined) ports.push({ kind: 'server', member: label, endpoint: parseEndpoint(member.askedAt, false), works });
     else skipped.push(`the client port of ${label}: ${member.error?.message ?? 'its address is unknown'}`);
     const peer = peerPort(member, configured);
     if (typeof peer === 'object') ports.push({ kind: 'peer', member: label, endpoint: peer, works });
-    // The certificate for peers of an only member is used by none.
+    // The peer certificate is unused in a single-member cluster.
     else if (peer !== undefined && members.length > 1) skipped.push(`the peer port of ${label}: ${peer}`);
   }
   return { ports: ports.filter(({ endpoint }) => endpoint.secure), skipped };
@@ -58,9 +57,9 @@ function peerPort({ peerUrls }: Member, configured: readonly Endpoint[]): Endpoi
         configured.map((one) => ({ ...one, secure: true })),
       );
       if (why === undefined) return endpoint;
-      refusal = `not asking ${url}: ${why}`;
+      refusal = `not connecting to ${url}: ${why}`;
     } catch {
-      refusal = `${url} is no valid address`;
+      refusal = `${url} is not a valid address`;
     }
   }
   return refusal;

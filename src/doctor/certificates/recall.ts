@@ -1,7 +1,6 @@
 /**
- * The daemon keeps good certificates in mind for some hours. etcd logs a warning for each
- * connection without a client certificate ("rejected connection on peer endpoint"), and four an
- * hour from each port would fill its log.
+ * The daemon caches valid certificates for some hours. etcd logs a warning for each connection without a client
+ * certificate ("rejected connection on peer endpoint"), and four per hour on each port would flood its log.
  */
 import type { Scene } from '../types.ts';
 import type { Gathered } from './gather.ts';
@@ -11,10 +10,7 @@ const KEPT_MS = 6 * 60 * 60_000;
 
 type Remembering = Pick<Scene, 'by' | 'memory' | 'view'>;
 
-/**
- * Undefined if the ports must be asked: by hand, after hours, and while anything is wrong with a
- * member.
- */
+/** Returns undefined if the ports must be checked: in a manual run, after the cache has expired, and while any member has an error. */
 export function recallCertificates({ by, memory, view }: Remembering, nowMs: number): readonly SeenCertificate[] | undefined {
   if (by === 'hand' || view.members.some(({ error }) => error !== undefined)) return undefined;
   const kept = Object(memory.learned.certificates?.value) as {
@@ -26,7 +22,7 @@ export function recallCertificates({ by, memory, view }: Remembering, nowMs: num
   return recent && kept.members === idsOf(view) && Array.isArray(kept.seen) && kept.seen.every(isSeen) ? kept.seen : undefined;
 }
 
-/** Only a complete result is kept. */
+/** Only a complete result is cached. */
 export function rememberCertificates({ by, memory, view }: Remembering, { seen, gaps }: Gathered, nowMs: number): void {
   if (by === 'hand') return;
   if (gaps.length > 0) delete memory.learned.certificates;

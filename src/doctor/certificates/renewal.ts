@@ -1,7 +1,6 @@
 /**
- * How to renew certificates on each platform. etcd reads its own certificate and key at each new
- * connection, to clients and to peers, since 3.2. It reads the files of authorities only when it
- * starts (client/pkg/transport/listener.go).
+ * How to renew certificates on each platform. Since 3.2, etcd reads its certificate and key for each new client or peer
+ * connection. It reads CA files only at startup (client/pkg/transport/listener.go).
  */
 import { K3S, RKE2 } from '../../platform/rancher.ts';
 import { command } from '../../quote.ts';
@@ -10,15 +9,15 @@ import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import type { Finding } from '../types.ts';
 import type { SeenCertificate } from './types.ts';
 
-/** `rancher`: RKE2 or k3s. */
+/** `rancher` stands for either RKE2 or k3s. */
 export type Issuer = 'kubeadm' | 'rke2' | 'k3s' | 'rancher' | undefined;
 
 type Remedy = Pick<Finding, 'remedy' | 'remedyParts' | 'steps'>;
 
 /**
- * Certificates show who issued them, also when etcd-warden runs on another machine. kubeadm names
- * its authority `etcd-ca`, as Kubespray does, whose certificates are for `etcd-...`. RKE2 and k3s
- * name theirs `etcd-server-ca@TIME` and `etcd-peer-ca@TIME`.
+ * Certificates show who issued them, even when etcd-warden runs on a different host. kubeadm names its CA `etcd-ca`. So
+ * does Kubespray, but its certificates have the subject `etcd-...`. RKE2 and k3s name their CAs `etcd-server-ca@TIME`
+ * and `etcd-peer-ca@TIME`.
  */
 export function platformOf(seen: readonly Pick<SeenCertificate, 'issuer' | 'subject'>[], files: readonly string[]): Issuer {
   for (const platform of ['rke2', 'k3s'] as const) if (files.some((file) => file.includes(`/rancher/${platform}/`))) return platform;
@@ -26,7 +25,7 @@ export function platformOf(seen: readonly Pick<SeenCertificate, 'issuer' | 'subj
   return seen.some(({ issuer, subject }) => issuer === 'etcd-ca' && !subject.startsWith('etcd-')) ? 'kubeadm' : undefined;
 }
 
-/** @param certificates the first to expire first */
+/** @param certificates ordered by expiry, the earliest first */
 export function renewalOf(
   owner: 'members' | 'authority' | 'us',
   certificates: readonly SeenCertificate[],
@@ -44,30 +43,30 @@ export function renewalOf(
     return {
       ...remedyWithNote(
         `Renew the certificates with kubeadm${when}.`,
-        'etcd needs no restart, because it reads the files at each new connection.',
+        'etcd needs no restart, because it reads the files for each new connection.',
       ),
-      steps: steps('renew the certificates of etcd', (ports) =>
+      steps: steps('renew the etcd certificates', (ports) =>
         [...new Set(ports.map(({ kind }) => kind))].map((kind) => `kubeadm certs renew ${kind === 'peer' ? 'etcd-peer' : 'etcd-server'}`),
       ),
     };
   if (platform !== undefined)
     return {
       ...remedyWithNote(
-        `Restart ${productOf(platform)} on one server after the other${when}.`,
-        'At its start it renews the certificates that expire within 90 days.',
+        `Restart ${productOf(platform)} on one server at a time${when}.`,
+        'At startup it renews the certificates that expire within 90 days.',
       ),
-      steps: steps('restart the server, and wait until its member answers again', () => restartOf(platform)),
+      steps: steps('restart the server, and wait until its member responds again', () => restartOf(platform)),
     };
   const flags = [
     ...new Set(certificates.map(({ kind }) => (kind === 'peer' ? '--peer-cert-file and --peer-key-file' : '--cert-file and --key-file'))),
   ];
   return remedyWithNote(
     `Replace the files of ${flags.join(', and of ')} on ${[...machines.keys()].join(', ')}${when}.`,
-    'etcd needs no restart, because it reads them at each new connection.',
+    'etcd needs no restart, because it reads them for each new connection.',
   );
 }
 
-/** Which of the two it is, the certificates do not show. */
+/** The certificates do not show whether the platform is RKE2 or k3s. */
 const SERVERS = { rke2: [RKE2], k3s: [K3S], rancher: [RKE2, K3S] } as const;
 
 function productOf(platform: keyof typeof SERVERS): string {
@@ -82,17 +81,17 @@ function restartOf(platform: keyof typeof SERVERS): string[] {
 function authorityRemedy(platform: Issuer, when: string): Remedy {
   if (platform !== undefined && platform !== 'kubeadm')
     return remedyWithNote(
-      `Prepare new authorities, and load them with \`${SERVERS[platform].map(({ name }) => name).join('` or `')} certificate rotate-ca\`${when}.`,
+      `Prepare new CAs, and load them with \`${SERVERS[platform].map(({ name }) => name).join('` or `')} certificate rotate-ca\`${when}.`,
       'A restart does not renew them.',
     );
-  const kubeadm = platform === 'kubeadm' ? 'kubeadm does not renew authorities. ' : '';
+  const kubeadm = platform === 'kubeadm' ? 'kubeadm does not renew CAs. ' : '';
   return remedyWithNote(
-    `Replace the authority${when}.`,
-    `${kubeadm}Add a new one to the files of --trusted-ca-file and --peer-trusted-ca-file and to those of all clients. etcd reads these files only when it starts, so restart one member after the other. Then renew all certificates, and at last remove the old authority.`,
+    `Rotate the CA${when}.`,
+    `${kubeadm}Add the new CA to the files of --trusted-ca-file and --peer-trusted-ca-file, and to the CA files of all clients. etcd reads these files only at startup, so restart the members one at a time. Then renew all certificates, and finally remove the old CA.`,
   );
 }
 
-/** Files of kubeadm in /etc/kubernetes/pki, and their names in `kubeadm certs renew`. */
+/** Maps kubeadm's files in /etc/kubernetes/pki to their names in `kubeadm certs renew`. */
 const KUBEADM_FILES = {
   '/etcd/healthcheck-client.crt': 'etcd-healthcheck-client',
   '/apiserver-etcd-client.crt': 'apiserver-etcd-client',
@@ -102,16 +101,16 @@ const KUBEADM_FILES = {
 
 function ownRemedy([certificate]: readonly SeenCertificate[], platform: Issuer, when: string): Remedy {
   const file = certificate?.place ?? '';
-  const reload = 'etcd-warden needs no restart, because it reads the file at each new connection.';
+  const reload = 'etcd-warden needs no restart, because it reads the file for each new connection.';
   const [, name] = Object.entries(KUBEADM_FILES).find(([end]) => file.endsWith(`/pki${end}`)) ?? [];
   if (name !== undefined)
     return {
       ...remedyWithNote(`Renew the certificate with kubeadm${when}.`, reload),
-      steps: [{ title: 'renew our certificate', commands: [`kubeadm certs renew ${name}`] }],
+      steps: [{ title: 'renew the etcd-warden client certificate', commands: [`kubeadm certs renew ${name}`] }],
     };
   if ((platform === 'rke2' || platform === 'k3s') && file.includes(`/rancher/${platform}/`))
     return {
-      ...remedyWithNote(`Restart ${productOf(platform)}${when}: at its start it renews the certificate.`, reload),
+      ...remedyWithNote(`Restart ${productOf(platform)}${when}: it renews the certificate at startup.`, reload),
       steps: [{ title: 'restart the server', commands: restartOf(platform) }],
     };
   return remedyWithNote(`Replace ${file} and its key${when}.`, reload);

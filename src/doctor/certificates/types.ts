@@ -1,23 +1,20 @@
 import type { CertificateKind } from '../types.ts';
 
-/**
- * One place where a certificate was found. Plain JSON, which the daemon keeps between two
- * examinations.
- */
+/** A certificate and the location where it was found. It is plain JSON, which the daemon keeps between doctor runs. */
 export interface SeenCertificate {
   readonly kind: CertificateKind;
-  /** The member that uses it. Undefined for authorities and for our own certificate. */
+  /** The member that uses the certificate. Undefined for CAs and for etcd-warden's client certificate. */
   readonly member?: string | undefined;
-  /** An address or a file. */
+  /** An address or a file path. */
   readonly place: string;
-  /** Common names, as far as the certificate has them. */
+  /** The subject and issuer are common names, if the certificate has them. */
   readonly subject: string;
   readonly issuer: string;
-  /** SHA-256: one certificate can be in several places. */
+  /** The SHA-256 fingerprint identifies a certificate that is found in several locations. */
   readonly fingerprint: string;
-  /** Ms since 1970. */
+  /** The validity period, in ms since the Unix epoch. */
   readonly fromMs: number;
   readonly untilMs: number;
-  /** Why others refuse it for this member although it is valid. */
+  /** Why the certificate is rejected for this member, although it is within its validity period. */
   readonly unfit?: string | undefined;
 }

@@ -1,7 +1,7 @@
 /**
- * Examines the backups and their stores. By hand it lists the stores and tests them with a small
- * object. The daemon knows age, proofs and drills at any moment (daemon/findings.ts), so its schedule
- * only looks at what it does not know: the settings of buckets, and disks.
+ * Checks the backups and their stores. A manual run lists the stores and tests them with a small object. The daemon
+ * always knows the backup age, proofs and drills (daemon/findings.ts), so a scheduled run checks only the rest: bucket
+ * settings and disks.
  */
 import { foreignHistory } from '../../backup/generation.ts';
 import { surveyOf, type SurveyResult } from '../../backup/survey.ts';
@@ -69,7 +69,7 @@ async function examineBackups(scene: Scene, configured: readonly StoreConfig[], 
   });
 }
 
-/** What a store without a list holds is unknown, so then one verified copy on another store is enough. */
+/** The contents of a store that cannot be listed are unknown, so one verified copy in another store is enough. */
 function newestKnown({ stores }: SurveyResult, { backups: all }: Catalog): Pick<BackupFacts, 'counted' | 'newestComplete'> | undefined {
   if (stores.every(({ error }) => error === undefined)) return undefined;
   return {
@@ -82,7 +82,7 @@ function foreignTo({ view, lookedAtMs }: Scene, catalog: Catalog): string | unde
   return view.members.length === 0 ? undefined : foreignHistory(catalog, view, lookedAtMs);
 }
 
-/** Then there may well be backups, but the next one has no place to go. */
+/** Backups may well exist, but the next one cannot be stored anywhere. */
 function nothingListed({ stores }: SurveyResult): CheckReport {
   const findings = stores.flatMap(({ store, error }): Finding[] => {
     if (error === undefined) return [];
@@ -108,7 +108,7 @@ function factsOf({ cluster, view, context: { config } }: Scene, survey: SurveyRe
   };
 }
 
-/** With Object Lock, the test object could stay for years, so the last backup must do as a test. */
+/** With Object Lock, a test object could remain for years, so the last backup serves as the write test. */
 async function tryStore(
   store: Store,
   bucket: BucketFacts | undefined,
@@ -119,12 +119,12 @@ async function tryStore(
   if (bucket === undefined || bucket.lock === 'off') return tryWriting(store, newest?.storedBytes ?? 0, context);
   const hasNewest = stores.some((one) => one.store === name && one.newestVerifiedMs === newest?.timeMs);
   if (bucket.lock === 'on' && newest !== undefined && hasNewest)
-    return { note: `${name} has Object Lock, so its test is the last backup, which it holds` };
+    return { note: `${name} has Object Lock, so the last backup, which it holds, serves as the write test` };
   const why = bucket.lock === 'on' ? 'has Object Lock' : 'may have Object Lock';
-  return { gap: `whether ${name} takes new backups: the bucket ${why}, which could keep a test object for years` };
+  return { gap: `whether ${name} accepts new backups: the bucket ${why}, which could keep a test object for years` };
 }
 
-/** Which keys a restore needs. Missing ones are findings. */
+/** Describes the encryption keys that a restore needs. Missing keys are reported as findings. */
 function keysText({ newest }: BackupFacts): readonly string[] {
   return newest?.kubernetes?.keys?.some(({ fault }) => fault === undefined) === true ? needsInWords(newest.kubernetes) : [];
 }

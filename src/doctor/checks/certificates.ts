@@ -1,4 +1,4 @@
-/** When the certificates of a cluster expire: those of its members, of their authorities, and ours. */
+/** Checks when the certificates of a cluster expire: those of its members, their CAs, and etcd-warden's client certificate. */
 import { accessOf } from '../../etcd/access.ts';
 import { credentialsOf } from '../../etcd/credentials.ts';
 import type { ClusterConfig } from '../../config/types.ts';
@@ -26,7 +26,8 @@ export const certificates: Check = {
 };
 
 /**
- * Also works if no member answers, for example because all certificates expired on the same day.
+ * Checks the configured endpoints. This works even if no member responds, for example because all certificates expired
+ * on the same day.
  * @throws only when the signal aborts
  */
 export async function configuredCertificates(cluster: ClusterConfig, context: JobContext): Promise<CheckReport> {
@@ -48,7 +49,7 @@ function report({ tls }: ClusterConfig, { seen, gaps }: Gathered, nowMs: number)
   const measured =
     first === undefined
       ? gaps.length === 0
-        ? 'the cluster uses no TLS'
+        ? 'the cluster does not use TLS'
         : 'no certificate was found'
       : `${count} ${count === 1 ? 'certificate' : 'certificates'}, ${
           first.untilMs > nowMs

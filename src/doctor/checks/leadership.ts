@@ -1,4 +1,7 @@
-/** Whether one member keeps the lead. If not, who is at fault, and whether its disk, its CPU or the network is too slow. */
+/**
+ * Checks whether leadership is stable. If it is not, determines which member is at fault, and whether its disk, its CPU
+ * or the network is too slow.
+ */
 import { formatDurationShort } from '../../config/units.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
@@ -32,12 +35,13 @@ export const leadership: Check = {
   },
 };
 
-/** Off by default in 3.4 (embed/config.go). */
+/** Pre-vote is disabled by default in 3.4 (embed/config.go). */
 function lacksPreVote({ members }: ClusterView): boolean {
   return members.some(({ status }) => status?.version.startsWith('3.4.') === true);
 }
 
-const NO_PRE_VOTE = 'in etcd 3.4, a member that was cut off deposes the leader when it returns, unless all members have --pre-vote=true';
+const NO_PRE_VOTE =
+  'in etcd 3.4, a member that was partitioned forces a leader election when it rejoins, unless all members have --pre-vote=true';
 
 function readingsOf({ view, figures }: Pick<Scene, 'view' | 'figures'>): Reading[] {
   const sorted = view.members.toSorted((a, b) => (labelOf(a) < labelOf(b) ? -1 : 1));
@@ -50,7 +54,7 @@ function readingsOf({ view, figures }: Pick<Scene, 'view' | 'figures'>): Reading
 
 function measuredOf(view: ClusterView, { lately, life, network }: Judgement): string {
   const changes = [lately, life].filter(({ ms }) => ms > 0).map(changesText);
-  return [leaderText(view), ...(view.members.length > 1 ? [`changes of the leader: ${changes.join(', ')}`] : []), network]
+  return [leaderText(view), ...(view.members.length > 1 ? [`leader changes: ${changes.join(', ')}`] : []), network]
     .filter((one) => one !== undefined)
     .join('; ');
 }
@@ -61,16 +65,16 @@ function changesText({ count, ms }: Elections): string {
 
 function leaderText({ leader, members }: ClusterView): string {
   const found = members.find(({ id }) => id === leader);
-  return found === undefined ? 'no member leads' : `${labelOf(found)} leads`;
+  return found === undefined ? 'no leader' : `${labelOf(found)} is the leader`;
 }
 
-/** Members that do not answer at all are a matter of the check `members`. */
+/** Unreachable members are reported by the `members` check. */
 function gapsOf(view: ClusterView, readings: readonly Reading[]): string[] {
   const reasons = whyNoFigures(view);
   const gaps = view.members.flatMap((member) => {
     const id = hex(member.id);
     if (!member.reachable || readings.some((one) => one.id === id)) return [];
-    return [`the metrics of ${labelOf(member)} cannot be read: ${reasons.get(id) ?? 'no answer'}`];
+    return [`the metrics of ${labelOf(member)} cannot be read: ${reasons.get(id) ?? 'no response'}`];
   });
-  return gaps.length > 0 || readings.length > 0 ? gaps : ['no member shows its metrics'];
+  return gaps.length > 0 || readings.length > 0 ? gaps : ['no member exposes its metrics'];
 }

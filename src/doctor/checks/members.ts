@@ -1,4 +1,4 @@
-/** Whether all members are there, and alike. */
+/** Checks that all members are present and consistent with each other. */
 import { knownQuorum } from '../../etcd/quorum.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/view.ts';
@@ -42,7 +42,7 @@ function measuredOf(view: Scene['view']): string {
 
 function gapsOf(view: ClusterView): string[] {
   if (view.listed === undefined || (!view.quorum && knownQuorum(view) === undefined))
-    return view.notes.length > 0 ? [...view.notes] : ['no member sends the member list'];
+    return view.notes.length > 0 ? [...view.notes] : ['no member returns the member list'];
   return view.members.flatMap((member) =>
     isUnknown(member, view) ? [`${labelOf(member)}: ${member.error?.message ?? 'no known address'}`] : [],
   );

@@ -1,4 +1,4 @@
-/** Compares the size of each member with its quota, and finds out what fills it. */
+/** Compares each member's database size with its quota, and finds out what uses the space. */
 import type { Catalog } from '../../catalog/types.ts';
 import { formatDurationShort } from '../../config/units.ts';
 import { asError } from '../../errors.ts';
@@ -23,8 +23,8 @@ async function run(scene: Scene): Promise<CheckReport> {
     report = await scene.maintenance();
   } catch (error) {
     context.signal.throwIfAborted();
-    const gap = `the sizes of the members: ${asError(error).message}`;
-    return reportOf('quota', { measured: 'the sizes of the members are unknown', findings: [], gaps: [gap] });
+    const gap = `the database sizes of the members: ${asError(error).message}`;
+    return reportOf('quota', { measured: 'the database sizes are unknown', findings: [], gaps: [gap] });
   }
   const { state } = report.sight;
   const outlook = outlookOf(report, await catalog?.catch(() => undefined), state.nowMs);
@@ -41,7 +41,7 @@ async function run(scene: Scene): Promise<CheckReport> {
 async function writerText(scene: Scene, { live, nowMs }: QuotaFacts['state']): Promise<string | undefined> {
   const { cluster, view, stored, context } = scene;
   const { findLargestWriter, largestWriterText, summaryWords } = await import('../../writers/largest.ts');
-  // Without a configuration file, only the backups tell the name.
+  // Without a configuration file, the cluster name can only be taken from the backups.
   const name = context.config.file === undefined ? (await stored.read().catch(() => undefined))?.catalog.cluster : cluster.name;
   const writer = await findLargestWriter({ cluster, view, name, living: live?.writer }, context);
   return writer && largestWriterText(writer, nowMs, wardenCommand(scene, ...summaryWords(writer)));
@@ -57,25 +57,26 @@ const NO_CATALOG: Omit<Catalog, 'cluster'> = {
   unreachable: [],
 };
 
-/** The daemon has its own samples of sizes and revisions. It lists the stores only under NOSPACE, when a backup matters. */
+/** The daemon has its own samples of sizes and revisions. It lists the stores only during NOSPACE, when a backup matters. */
 export function catalogOf({ by, stored, cluster, view }: Pick<Scene, 'by' | 'stored' | 'cluster' | 'view'>): Promise<Catalog> | undefined {
   if (by === 'schedule' && !view.alarms.some(({ type }) => type === 'NOSPACE'))
     return Promise.resolve({ cluster: cluster.name, ...NO_CATALOG });
   if (cluster.backup.stores.length === 0) return undefined;
   const listing = stored.read().then((found) => found?.catalog ?? { cluster: cluster.name, ...NO_CATALOG });
-  // The check of the backups reports a store that cannot be read.
+  // The backups check reports a store that cannot be read.
   listing.catch(() => undefined);
   return listing;
 }
 
 function measuredText(facts: QuotaFacts, by: Scene['by']): string {
   const member = fullest(facts.state);
-  if (member === undefined) return 'no member tells its size';
+  if (member === undefined) return 'no member reports its database size';
   const forecast = forecastText(facts);
   const { live, nowMs } = facts.state;
   const [now, then] = [live?.largest?.[0]?.prefix, facts.contents?.prefixes[0]?.prefix];
   const ago = formatDurationShort(Math.max(0, nowMs - (facts.contents?.atMs ?? nowMs)));
-  const largest = now !== undefined ? `most is in ${now}` : then !== undefined ? `${ago} ago most was in ${then}` : undefined;
+  const largest =
+    now !== undefined ? `the largest prefix is ${now}` : then !== undefined ? `${ago} ago the largest prefix was ${then}` : undefined;
   return [
     usedText(member),
     ...(forecast === undefined ? [] : [forecast]),

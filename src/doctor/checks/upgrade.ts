@@ -1,6 +1,6 @@
 /**
- * Warns about what the next upgrade of etcd would do, and about releases that lose data. With `--upgrade` it
- * examines one upgrade closely, and lists its steps.
+ * Warns about risks of the next etcd upgrade, and about releases that lose data. With `--upgrade`, it checks one
+ * upgrade in detail and lists its steps.
  */
 import { statusesOf } from '../../etcd/view.ts';
 import { reportOf } from '../report.ts';
@@ -19,12 +19,12 @@ export const upgrade: Check = {
   },
 };
 
-/** The last minor whose member list is not the one in its database. */
+/** The last minor version whose effective member list is not the one in its database. */
 const LAST_WITH_OTHER_LIST = 5;
 
 async function examineRelease(scene: Scene): Promise<CheckReport> {
   const { view } = scene;
-  // Later releases have corrected the list in their database when they started.
+  // Later releases have already corrected the list in their database at startup.
   const mayBeWrong = statusesOf(view).some(({ version }) => releaseOf(version)?.minor === LAST_WITH_OTHER_LIST && mustUpdateFirst(version));
   const lists = mayBeWrong ? await compareNewestBackup(scene) : undefined;
   return reportOf('upgrade', {
@@ -36,10 +36,10 @@ async function examineRelease(scene: Scene): Promise<CheckReport> {
 
 export function judgeBackup({ returning, demoted, backup }: BackupLists): Finding[] {
   const changes = [
-    ...returning.map((member) => `${nameAndId(member)}, which was removed, would come back`),
-    ...demoted.map((member) => `${nameAndId(member)}, which is a voter, would be a learner`),
+    ...returning.map((member) => `${nameAndId(member)}, which was removed, would reappear`),
+    ...demoted.map((member) => `${nameAndId(member)}, which is a voter, would become a learner`),
   ];
   if (changes.length === 0) return [];
-  const remedy = `before an upgrade to etcd 3.6, update all members to etcd ${soundRelease(LAST_WITH_OTHER_LIST)} or later, which corrects the list when it starts`;
-  return [{ code: 'stored-members-differ', measured: changes.join('; '), evidence: [`seen in backup ${backup}`], remedy }];
+  const remedy = `before an upgrade to etcd 3.6, update all members to etcd ${soundRelease(LAST_WITH_OTHER_LIST)} or later, which corrects the list at startup`;
+  return [{ code: 'stored-members-differ', measured: changes.join('; '), evidence: [`found in backup ${backup}`], remedy }];
 }

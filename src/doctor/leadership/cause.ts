@@ -1,11 +1,13 @@
 /**
- * Finds out why leaders change, and which member is at fault. Pure.
+ * Determines why the leader changes, and which member is at fault. Pure.
  *
  * Measured on three members of etcd 3.6, whose log blamed the disk each time:
- * - A leader that was paused for 2 s counted late heartbeats in three of four cases. Up to one fsync of some 60 looked slow.
- * - A leader whose fsyncs took 0.4 s sent every heartbeat late. With 1.5 s it lost the lead, and counted none.
- * - A leader with 1 % of a CPU had slow fsyncs too, but needed more than a second to collect its metrics.
- * - A leader whose messages were held up for 2 s lost the lead, and counted no late heartbeat.
+ * - A leader that was paused for 2 s counted late heartbeats in three of four cases. At most one fsync in about 60
+ *   appeared slow.
+ * - A leader whose fsyncs took 0.4 s sent every heartbeat late. At 1.5 s it lost leadership, and counted no late
+ *   heartbeat.
+ * - A leader with 1% of a CPU had slow fsyncs too, but needed more than a second to collect its metrics.
+ * - A leader whose messages were delayed by 2 s lost leadership, and counted no late heartbeat.
  */
 import { TROUBLE } from '../../telemetry/limits.ts';
 import { type Elections, isYoung } from './elections.ts';
@@ -13,11 +15,11 @@ import { quantile } from './histogram.ts';
 import { isSlow, mean, type Span } from './span.ts';
 
 export interface Subject {
-  /** Hex. */
+  /** The member ID in hex. */
   readonly id: string;
   readonly name: string;
   readonly span: Span;
-  /** To collect its metrics. The faster one of both readings, because a single moment proves nothing. */
+  /** The time that the member took to collect its metrics. It is the lower of the two samples, because one slow response proves nothing. */
   readonly busyMs: number | undefined;
 }
 
@@ -25,30 +27,30 @@ export type Cause = 'restarts' | 'disk' | 'process' | 'network' | 'unclear';
 
 export interface Diagnosis {
   readonly cause: Cause;
-  /** More than one if they share the cause. None if the figures do not tell the member. */
+  /** Several members if they share the cause. Empty if the metrics do not identify a member. */
   readonly atFault: readonly Subject[];
 }
 
 export interface Link {
   readonly from: Subject;
   readonly to: Subject;
-  /** Also high if few answers come very late, because packets were lost. */
+  /** The mean round-trip time. It is also high if a few responses are very late because of packet loss. */
   readonly seconds: number;
-  /** What the distance alone takes. */
+  /** The round-trip time that the distance alone accounts for. */
   readonly usualSeconds: number;
 }
 
-/** Of the late heartbeats. The others may have had a bad moment. */
+/** The share of the late heartbeats that makes one member the only suspect. The others may have had a brief hiccup. */
 const MOST = 0.75;
-/** Late heartbeats for each election: a member that loses the lead during a pause may count none. */
+/** The minimum of late heartbeats per election. A member that loses leadership during a pause may count none. */
 const LATE_PER_ELECTION = 0.25;
-/** A member collects its metrics in some 10 ms. */
+/** A healthy member collects its metrics in about 10 ms. */
 const BUSY_MS = 400;
 const BUSIER_THAN_OTHERS = 5;
-/** A single one can have another reason. */
+/** A single election can have a different cause. */
 const ENOUGH_ELECTIONS = 2;
 
-/** @param exclude the members are complete and the figures recent, so what they do not show was not there */
+/** @param exclude all members have recent metrics, so causes that the metrics do not show can be ruled out */
 export function causeOf(members: readonly Subject[], elections: Elections, exclude: boolean): Diagnosis {
   const restarted = members.filter(({ span }) => span.restarted);
   if (restarted.length > 0) return { cause: 'restarts', atFault: restarted };
@@ -62,11 +64,11 @@ export function causeOf(members: readonly Subject[], elections: Elections, exclu
   const links = slowLinks(members);
   if (links.length > 0) {
     const atFault = commonOf(links);
-    // A process that stands still answers late too. One that also sends late is not waiting for the network.
+    // A paused process responds late too. If it also sends heartbeats late, the network is not the cause.
     const alone = atFault.length === 1 && atFault.every(({ span }) => span.lateHeartbeats > 0);
     return { cause: alone ? 'process' : 'network', atFault };
   }
-  // Leaders were on time and disks fast, so only the way between them is left.
+  // Leaders were on time and disks were fast, so only the network is left.
   const cut = members.some(({ span }) => span.disconnects > 0);
   if (exclude && (cut || elections.count >= ENOUGH_ELECTIONS)) return { cause: 'network', atFault: [] };
   const young = members.filter(({ span }) => isYoung(span.ageMs));
@@ -77,7 +79,10 @@ export function hasSlowDisk({ span }: Subject): boolean {
   return isSlow(span.fsync, TROUBLE.fsyncSeconds);
 }
 
-/** It takes long for what others do at once: it is paused or gets little CPU. A slow disk does not delay this. */
+/**
+ * Whether the member collects its metrics much more slowly than the others, because it is paused or starved of CPU. A
+ * slow disk does not delay that.
+ */
 export function isStarved({ id, busyMs = 0 }: Subject, members: readonly Subject[]): boolean {
   const others = members.flatMap((one) => (one.id === id || one.busyMs === undefined ? [] : [one.busyMs]));
   return others.length > 0 && busyMs >= Math.max(BUSY_MS, BUSIER_THAN_OTHERS * Math.max(...others));
@@ -91,7 +96,7 @@ export function linksOf(members: readonly Subject[]): Link[] {
   return members.flatMap((from) =>
     Object.entries(from.span.roundTrips).flatMap(([id, histogram]) => {
       const to = members.find((one) => one.id === id);
-      // etcd smooths these values, so a few are enough.
+      // etcd smooths these values, so a few samples are enough.
       const seconds = mean(histogram);
       if (to === undefined || seconds === undefined) return [];
       return [{ from, to, seconds, usualSeconds: Math.min(seconds, quantile(histogram, 0.5) ?? seconds) }];
@@ -99,9 +104,9 @@ export function linksOf(members: readonly Subject[]): Link[] {
   );
 }
 
-/** The member that all slow links lead to, or both ends of the only one. */
+/** Returns the member that all slow links have in common, or both ends if there is only one link. */
 export function commonOf(slow: readonly Link[]): readonly Subject[] {
-  // Others may be a little slow too.
+  // Ignore links that are only slightly slow.
   const links = slow.filter(({ seconds }) => seconds >= Math.max(...slow.map((one) => one.seconds)) / 2);
   const ends = new Set(links.flatMap(({ from, to }) => [from, to]));
   const common = [...ends].filter((one) => links.every(({ from, to }) => from === one || to === one));

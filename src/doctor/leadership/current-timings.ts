@@ -1,10 +1,10 @@
-/** The timings of members that run on this machine. */
+/** Reads the heartbeat interval and election timeout of members that run on this host. */
 import type { ClusterView } from '../../etcd/types.ts';
 import { etcdProcesses } from '../../platform/etcd-processes.ts';
 import { valueOf } from '../../platform/settings.ts';
 import { DEFAULT_TIMINGS, type Timings } from './timings.ts';
 
-/** @returns undefined if no member runs here, or its settings cannot be read */
+/** @returns undefined if no member runs on this host, or its settings cannot be read */
 export async function currentTimings(
   { members }: Pick<ClusterView, 'members'>,
   signal: AbortSignal,

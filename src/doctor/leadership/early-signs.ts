@@ -1,4 +1,4 @@
-/** Trouble of members that will lead to elections, or makes writes slow already. Pure. */
+/** Detects member problems that will lead to leader elections, or already slow down writes. Pure. */
 import { TROUBLE } from '../../telemetry/limits.ts';
 import type { Finding } from '../types.ts';
 import { type Cause, commonOf, hasSlowDisk, isStarved, linksOf, slowLinks, type Subject } from './cause.ts';
@@ -6,28 +6,28 @@ import { DEFAULT_TIMINGS, type Timings, timingsFor, timingsText } from './timing
 import { busyText, fsyncText, lateText, linksText, namesOf } from './words.ts';
 
 export interface LeadershipFinding extends Finding {
-  /** Members whose disk or CPU is at fault. */
+  /** The IDs of the members whose disk or CPU is at fault. */
   readonly suspects: readonly string[];
   readonly cause: Cause;
-  /** Set if other timings are the remedy. */
+  /** Set if the remedy is to change the timings. */
   readonly timings?: Timings;
 }
 
-/** Virtual machines stand still for a moment now and then. */
+/** Virtual machines occasionally pause for a moment. */
 const LATE_PER_MINUTE = 6;
 const FEWEST_LATE = 10;
 
-/** The most certain first. */
+/** Returns the findings in order of certainty, the most certain first. */
 export function earlySigns(members: readonly Subject[], current: Timings | undefined): readonly LeadershipFinding[] {
   return [starved(members), slowDisk(members), lateLeader(members), slowPeers(members, current)].filter((one) => one !== undefined);
 }
 
-/** The same for all members, so the greatest distance counts. */
+/** All members need the same timings, so the slowest link determines them. */
 export function timingsOf(members: readonly Subject[]): Timings {
   return timingsFor(Math.max(0, ...linksOf(members).map(({ usualSeconds }) => usualSeconds)));
 }
 
-/** Alone, a slow answer to us is no trouble of etcd. */
+/** A slow metrics response alone does not indicate a problem in etcd. */
 function starved(members: readonly Subject[]): LeadershipFinding | undefined {
   const found = members.filter((one) => isStarved(one, members) && (hasSlowDisk(one) || one.span.lateHeartbeats > 0));
   const [measured, ...others] = found.flatMap((one) => busyText(one, members) ?? []);
@@ -36,7 +36,9 @@ function starved(members: readonly Subject[]): LeadershipFinding | undefined {
   const evidence = [
     ...others,
     lateText(members),
-    ...(fsync === undefined ? [] : [`${fsync}, but the disk may be fast: without CPU, etcd notices late that an fsync has ended`]),
+    ...(fsync === undefined
+      ? []
+      : [`${fsync}, but the disk may be fast: when starved of CPU, etcd is late to notice that an fsync has completed`]),
   ];
   return { code: 'starved-member', subject: namesOf(found), measured, evidence, suspects: found.map(({ id }) => id), cause: 'process' };
 }
@@ -50,13 +52,13 @@ function slowDisk(members: readonly Subject[]): LeadershipFinding | undefined {
     code: 'slow-disk',
     subject: namesOf(slow),
     measured,
-    evidence: [...(rest === undefined ? [] : [rest]), 'do not raise the timings of etcd: that would only hide the slow disk'],
+    evidence: [...(rest === undefined ? [] : [rest]), 'do not raise the etcd timings: that would only hide the slow disk'],
     suspects: slow.map(({ id }) => id),
     cause: 'disk',
   };
 }
 
-/** Often enough that the next election is a matter of time. */
+/** Reports heartbeats that are late so often that the next election is only a matter of time. */
 function lateLeader(members: readonly Subject[]): LeadershipFinding | undefined {
   const late = members.filter(
     ({ span }) => span.lateHeartbeats >= Math.max(FEWEST_LATE, (LATE_PER_MINUTE * (members.length - 1) * span.ms) / 60_000),
@@ -70,7 +72,7 @@ function lateLeader(members: readonly Subject[]): LeadershipFinding | undefined 
 function slowPeers(members: readonly Subject[], current: Timings | undefined): LeadershipFinding | undefined {
   const slow = slowLinks(members).filter(({ usualSeconds }) => usualSeconds > TROUBLE.peerSeconds);
   const wanted = timingsOf(members);
-  // Members that are far from each other, with timings to match.
+  // The members are far apart, but their timings already match the distance.
   const settled = current !== undefined && current.electionMs >= wanted.electionMs;
   if (slow.length === 0 || settled) return undefined;
   const atFault = commonOf(slow);
@@ -79,11 +81,11 @@ function slowPeers(members: readonly Subject[], current: Timings | undefined): L
     subject: atFault.length < members.length ? namesOf(atFault) : undefined,
     measured: linksText(slow, members),
     evidence: [
-      'if a single member is concerned, it may also be its etcd that stands still or gets too little CPU',
-      `this distance needs ${timingsText(wanted)} on all members. ` +
+      'if only one member is affected, its etcd may instead be paused or starved of CPU',
+      `this latency needs ${timingsText(wanted)} on all members. ` +
         (current === undefined
-          ? `If they have these already, ignore this. The plan assumes etcd's defaults, ${timingsText(DEFAULT_TIMINGS)}`
-          : `Now they have ${timingsText(current)}`),
+          ? `If they already have these values, ignore this. The plan assumes etcd's defaults, ${timingsText(DEFAULT_TIMINGS)}`
+          : `They currently have ${timingsText(current)}`),
     ],
     suspects: atFault.map(({ id }) => id),
     cause: 'network',

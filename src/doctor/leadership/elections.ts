@@ -1,4 +1,4 @@
-/** Whether the leadership keeps moving. Pure. */
+/** Determines whether the leader keeps changing. Pure. */
 import { TROUBLE } from '../../telemetry/limits.ts';
 import type { Span } from './span.ts';
 
@@ -7,19 +7,19 @@ export interface Elections {
   readonly ms: number;
 }
 
-/** `now`: while we looked. `before`: since the members started, but perhaps not any more. */
+/** `now`: the leader changed between the samples. `before`: it changed often since the members started, but may have stopped. */
 export type Movement = 'now' | 'before' | 'none';
 
 const MINUTE_MS = 60_000;
 const PERIOD_MS = TROUBLE.leaderChanges.minutes * MINUTE_MS;
-/** Healthy clusters elect a leader when a machine is restarted. So a change within a few seconds is no chance. */
+/** Healthy clusters elect a leader only when a host restarts, so a change within such a short window is no coincidence. */
 const MOMENT_MS = MINUTE_MS;
-/** Fewer than the alert allows, if it goes on for long. */
+/** The elections per hour that count as frequent over a long period. This is below the alert threshold. */
 const HOURLY = 1;
 
 /**
- * Counts what a majority of the members saw. A member that loses touch counts a change whenever it finds the old leader
- * again, while the others see none.
+ * Counts the leader changes that a majority of the members observed. A member that loses contact counts a change
+ * whenever it finds the old leader again, while the others count none.
  */
 export function electionsIn(spans: readonly Span[]): Elections {
   const whole = spans.filter(({ restarted }) => !restarted);
@@ -28,7 +28,7 @@ export function electionsIn(spans: readonly Span[]): Elections {
   return middle === undefined ? { count: 0, ms: 0 } : { count: middle.leaderChanges, ms: middle.ms };
 }
 
-/** @param started members that started during this time: each may have caused one election */
+/** @param started the number of members that started during this period, each of which may have caused one election */
 export function movementOf(lately: Elections, life: Elections, started: number): Movement {
   const often = life.count >= TROUBLE.leaderChanges.count && life.count * 60 * MINUTE_MS >= HOURLY * life.ms;
   if (lately.count >= TROUBLE.leaderChanges.count * Math.max(1, lately.ms / PERIOD_MS)) return 'now';

@@ -1,4 +1,4 @@
-/** Explains changes of the leadership: the cost, the suspect, the evidence, what it is not. Pure. */
+/** Explains leader changes: their cost, the suspect, the evidence, and the causes that are ruled out. Pure. */
 import { formatDurationShort } from '../../config/units.ts';
 import type { Finding } from '../types.ts';
 import { type Cause, type Diagnosis, hasSlowDisk, isStarved, slowLinks, type Subject } from './cause.ts';
@@ -10,16 +10,16 @@ export interface Case {
   readonly elections: Elections;
   readonly failedWrites: number;
   readonly diagnosis: Diagnosis;
-  /** With the figures that led to the diagnosis. */
+  /** The members, with the stats that led to the diagnosis. */
   readonly members: readonly Subject[];
-  /** Names of members without figures. */
+  /** The names of members without metrics. */
   readonly missing: readonly string[];
-  /** Undefined: not known. */
+  /** Undefined if the current timings are unknown. */
   readonly current: Timings | undefined;
   readonly wanted: Timings;
 }
 
-/** Members wait between one and two election timeouts, and elect within moments. */
+/** Members wait between one and two election timeouts, and then elect a leader almost immediately. */
 const TIMEOUTS_PER_ELECTION = 1.5;
 
 export function explain(code: 'leader-changes' | 'leader-changed', seen: Case): Finding {
@@ -34,7 +34,7 @@ export function explain(code: 'leader-changes' | 'leader-changed', seen: Case): 
   };
 }
 
-/** The timings are wrong only if the way between the members needs more time than they give. */
+/** The timings are wrong only if the network between the members needs more time than they allow. */
 export function needsTimings({ diagnosis, wanted, current = DEFAULT_TIMINGS }: Pick<Case, 'diagnosis' | 'wanted' | 'current'>): boolean {
   return diagnosis.cause === 'network' && wanted.electionMs > current.electionMs;
 }
@@ -46,21 +46,21 @@ function costText({ elections: { count, ms }, failedWrites: failed, current = DE
 }
 
 const WHAT: Readonly<Record<Cause, string>> = {
-  restarts: 'its etcd was started again',
-  disk: 'its disk is too slow',
-  process: 'its etcd stands still again and again, because it is paused or gets too little CPU',
-  network: 'its network is slow or loses packets',
+  restarts: 'etcd was restarted',
+  disk: 'the disk is too slow',
+  process: 'etcd stalls repeatedly, because it is paused or starved of CPU',
+  network: 'the network is slow or loses packets',
   unclear: '',
 };
 
 function suspectText({ diagnosis: { cause, atFault }, members }: Case): string {
-  if (cause === 'unclear') return 'the figures do not show the cause';
+  if (cause === 'unclear') return 'the metrics do not show the cause';
   if (atFault.length === 1) return `the suspect is ${namesOf(atFault)}: ${WHAT[cause]}`;
   if (cause === 'network')
     return atFault.length === 0 || atFault.length === members.length
-      ? 'no single member is the suspect, but the network that they share: it is slow or loses packets'
+      ? 'the suspect is not a single member, but the shared network: it is slow or loses packets'
       : `the suspect is the network between ${namesOf(atFault)}`;
-  return `no single member is the suspect, but something that ${namesOf(atFault)} share: on each of them, ${WHAT[cause]}`;
+  return `the suspect is not a single member, but something that ${namesOf(atFault)} share: on each of them, ${WHAT[cause]}`;
 }
 
 const EVIDENCE: Readonly<Record<Cause, (seen: Case) => readonly (string | undefined)[]>> = {
@@ -75,7 +75,7 @@ const EVIDENCE: Readonly<Record<Cause, (seen: Case) => readonly (string | undefi
   process: ({ members, diagnosis: { atFault } }) => [
     lateText(members),
     ...atFault.filter((one) => isStarved(one, members)).map((one) => busyText(one, members)),
-    // A process without CPU notices late that an fsync has ended.
+    // A process that is starved of CPU is late to notice that an fsync has completed.
     atFault.some(hasSlowDisk) ? undefined : not("the disk, which etcd's log blames", fsyncText(atFault)),
     atFault.some(({ span }) => span.lateHeartbeats > 0) ? 'not the network: a heartbeat counts as late before it is sent' : undefined,
   ],
@@ -88,7 +88,7 @@ const EVIDENCE: Readonly<Record<Cause, (seen: Case) => readonly (string | undefi
     ];
   },
   unclear: ({ members, missing }) => [
-    missing.length > 0 ? `${missing.join(', ')} showed no metrics, and may be the cause` : undefined,
+    missing.length > 0 ? `${missing.join(', ')} returned no metrics, and may be the cause` : undefined,
     lateText(members),
     fsyncText(members),
     networkText(members),
@@ -110,23 +110,23 @@ function timingsAdvice(seen: Case): string | undefined {
     case 'process':
       return `do not raise the timings: that would only hide the pauses. The network needs no more than ${timingsText(wanted)}`;
     case 'network':
-      return `the timings are not the reason: the round trips need no more than ${timingsText(wanted)}`;
+      return `the timings are not the cause: the round trips need no more than ${timingsText(wanted)}`;
     default:
       return undefined;
   }
 }
 
 const REMEDIES: Readonly<Record<Cause, (seen: Case) => string>> = {
-  restarts: ({ diagnosis: { atFault } }) => `Read in the log of etcd on ${namesOf(atFault)} why it ended.`,
+  restarts: ({ diagnosis: { atFault } }) => `Check the etcd log on ${namesOf(atFault)} to find out why etcd exited.`,
   disk: ({ diagnosis: { atFault } }) =>
-    `Find out what else writes to the disk of ${namesOf(atFault)}. Move that to another disk, or etcd to a faster one.`,
+    `Find out what else writes to the disk of ${namesOf(atFault)}. Move that workload to a different disk, or etcd to a faster one.`,
   process: ({ diagnosis: { atFault } }) =>
     atFault.length === 1
-      ? `Find out what keeps the CPU from etcd on ${namesOf(atFault)}: a CPU limit, a busy machine, swapping, or a hypervisor that suspends it.`
-      : `Look for what the machines of ${namesOf(atFault)} share: a host, a storage, a CPU limit or a job that runs on all of them.`,
+      ? `Find out what starves etcd of CPU on ${namesOf(atFault)}: a CPU limit, a busy host, swapping, or a hypervisor that suspends the VM.`
+      : `Check what the hosts of ${namesOf(atFault)} share: a hypervisor, storage, a CPU limit or a job that runs on all of them.`,
   network: (seen) =>
     needsTimings(seen)
-      ? 'If the distance between the members is the reason, raise the timings in the order below. Otherwise mend the network first.'
-      : 'Find out where packets between the members are lost or late.',
-  unclear: () => 'Run this again while the leadership moves, or give the log of etcd to `etcd-warden doctor --log FILE`.',
+      ? 'If the distance between the members is the cause, raise the timings in the order below. Otherwise fix the network first.'
+      : 'Find out where packets between the members are lost or delayed.',
+  unclear: () => 'Rerun this check while the leader is changing, or pass the etcd log to `etcd-warden doctor --log FILE`.',
 };

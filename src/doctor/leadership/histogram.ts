@@ -1,13 +1,13 @@
-/** Histograms of Prometheus, as plain JSON. */
+/** Prometheus histograms, as plain JSON. */
 
 export interface Histogram {
   readonly count: number;
   readonly sum: number;
-  /** Upper bound, and how many values it covers. Ascending, without the last bucket, which covers all. */
+  /** Each bucket has an upper bound and a cumulative count. They are in ascending order, without the final +Inf bucket. */
   readonly buckets: readonly (readonly [upTo: number, values: number])[];
 }
 
-/** @param p between 0 and 1; values inside a bucket count as evenly spread, as in PromQL */
+/** @param p between 0 and 1; values inside a bucket are assumed to be evenly distributed, as in PromQL */
 export function quantile({ count, buckets }: Histogram, p: number): number | undefined {
   if (count <= 0) return undefined;
   const rank = p * count;
@@ -19,14 +19,14 @@ export function quantile({ count, buckets }: Histogram, p: number): number | und
   return lower;
 }
 
-/** How many values are certainly above the limit. */
+/** Counts the values that are certainly above the limit. */
 export function above({ count, buckets }: Histogram, limit: number): number {
   const bucket = buckets.find(([upTo]) => upTo >= limit);
   return count - (bucket?.[1] ?? count);
 }
 
 export function minus(later: Histogram, earlier: Histogram | undefined): Histogram {
-  // The daemon may have kept the figures of another version.
+  // The daemon may have kept a sample from a different etcd-warden version.
   if (earlier === undefined || !('buckets' in earlier)) return later;
   const before = new Map(earlier.buckets);
   return {

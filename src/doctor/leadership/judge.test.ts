@@ -1,4 +1,4 @@
-/** The figures come from three members of etcd 3.6, whose processes, disks and connections were disturbed on purpose. */
+/** The measurements come from three etcd 3.6 members whose processes, disks and connections were deliberately disrupted. */
 import { describe, expect, test } from 'vitest';
 import type { Figures } from '../figures.ts';
 import type { Histogram } from './histogram.ts';
@@ -7,7 +7,7 @@ import { judge, type Reading } from './judge.ts';
 const NOW_MS = 1_800_000_000_000;
 const DAY_S = 86_400;
 
-/** etcd's buckets for disks. */
+/** Builds a histogram with etcd's disk latency buckets. */
 function took(...values: readonly (readonly [count: number, seconds: number])[]): Histogram {
   const upTo = Array.from({ length: 14 }, (_, index) => 0.001 * 2 ** index);
   const below = (limit: number): number => values.reduce((sum, [count, seconds]) => sum + (seconds <= limit ? count : 0), 0);
@@ -18,7 +18,7 @@ function took(...values: readonly (readonly [count: number, seconds: number])[])
   };
 }
 
-/** What happened to the members between the readings. They have run for a day without trouble before. */
+/** Evaluates what happened to the members between the samples. Before that, they ran for a day without problems. */
 function judged(
   seconds: number,
   changes: readonly Partial<Figures>[],
@@ -44,7 +44,7 @@ function judged(
 const QUICK = { fsync: took([330, 0.015]) };
 
 describe('leaders that are paused for 2 s', () => {
-  test('share the cause if every one of them is late, and one fsync that was interrupted does not accuse the disk', () => {
+  test('share the cause if all of them are late, and one interrupted fsync does not implicate the disk', () => {
     const late = { leaderChanges: 4, lateHeartbeats: 2 };
     const { findings } = judged(13.1, [
       { ...late, fsync: took([84, 0.02]), failedWrites: 1 },
@@ -60,7 +60,7 @@ describe('leaders that are paused for 2 s', () => {
       },
     ]);
     expect(findings[0]?.evidence).toEqual([
-      'no single member is the suspect, but something that m1, m2 and m3 share: on each of them, its etcd stands still again and again, because it is paused or gets too little CPU',
+      'the suspect is not a single member, but something that m1, m2 and m3 share: on each of them, etcd stalls repeatedly, because it is paused or starved of CPU',
       'heartbeats sent late as leader: m1 2, m2 2 and m3 2',
       "not the disk, which etcd's log blames: 1 of 235 WAL fsyncs on m1, m2 and m3 took more than 100ms",
       'not the network: a heartbeat counts as late before it is sent',
@@ -78,14 +78,14 @@ describe('leaders that are paused for 2 s', () => {
   });
 });
 
-test('a paused follower is no trouble, and neither is one that loses touch', () => {
+test('neither a paused follower nor one that loses contact is a problem', () => {
   expect(judged(11.4, [{ fsync: took([148, 0.03], [4, 2]) }, QUICK, { lateHeartbeats: 2, ...QUICK }]).findings).toEqual([]);
   const { findings, lately } = judged(11.1, [{ lateHeartbeats: 4, ...QUICK }, { leaderChanges: 4, ...QUICK }, QUICK]);
   expect([findings, lately.count]).toEqual([[], 0]);
 });
 
 describe('a slow disk', () => {
-  test('is found before it costs the leader its place', () => {
+  test('is detected before the leader loses leadership', () => {
     const { findings } = judged(7.3, [QUICK, { lateHeartbeats: 16, fsync: took([8, 0.4]) }, QUICK]);
     expect(findings).toMatchObject([
       { code: 'slow-disk', subject: 'm2', measured: '8 of 8 WAL fsyncs on m2 took more than 100ms', suspects: ['a2'] },
@@ -102,7 +102,7 @@ describe('a slow disk', () => {
     expect(findings[0]?.evidence?.at(-1)).toMatch(/^do not raise the timings: that would only hide the slow disk/);
   });
 
-  test('is not accused if the member gets 1 % of a CPU, which makes its fsyncs look slow', () => {
+  test('is not blamed if the member gets 1% of a CPU, which makes its fsyncs appear slow', () => {
     const { findings } = judged(11.3, [QUICK, { lateHeartbeats: 30, fsync: took([4, 0.05], [20, 0.6]), busyMs: 1_300 }, QUICK]);
     expect(findings).toMatchObject([
       { code: 'starved-member', subject: 'm2', measured: 'm2 needed 1.3s to collect its metrics, the others at most 12ms' },
@@ -110,7 +110,7 @@ describe('a slow disk', () => {
   });
 });
 
-test('one slow answer is no sign of a member without CPU', () => {
+test('one slow response does not indicate CPU starvation', () => {
   const changed = { leaderChanges: 4, ...QUICK };
   expect(judged(11, [{ ...changed, busyMs: 410 }, { ...changed, busyMs: 234 }, changed]).findings).toMatchObject([{ cause: 'network' }]);
 });
@@ -118,7 +118,7 @@ test('one slow answer is no sign of a member without CPU', () => {
 describe('the network', () => {
   const changed = { leaderChanges: 5, ...QUICK };
 
-  test('is what is left if all leaders were on time and all disks fast', () => {
+  test('is the remaining cause if all leaders were on time and all disks were fast', () => {
     const { findings } = judged(12.2, [changed, changed, changed]);
     expect(findings).toMatchObject([{ code: 'leader-changes', subject: undefined, cause: 'network' }]);
     expect(judged(12.2, [changed, changed], { missing: ['m3'] }).findings).toMatchObject([{ cause: 'unclear' }]);
@@ -140,7 +140,7 @@ describe('the network', () => {
 });
 
 describe('elections', () => {
-  test('after a restart are expected, unless it goes on', () => {
+  test('after a restart are expected, unless they continue', () => {
     const restarted = { startedSeconds: NOW_MS / 1000 - 60, ...QUICK };
     const others = { leaderChanges: 1, ...QUICK };
     expect(judged(900, [restarted, others, others]).findings).toEqual([]);
@@ -148,14 +148,14 @@ describe('elections', () => {
     expect(judged(900, [restarted, often, often]).findings).toMatchObject([{ code: 'leader-changes', subject: 'm1', cause: 'restarts' }]);
   });
 
-  test('of the past are reported by hand only', () => {
+  test('in the past are reported only in a manual run', () => {
     const past = { leaderChanges: 101, lateHeartbeats: 80 };
     expect(judged(5, [QUICK, QUICK, QUICK], {}, past).findings).toMatchObject([{ code: 'leader-changed' }]);
     expect(judged(900, [QUICK, QUICK, QUICK], { by: 'schedule' }, past).findings).toEqual([]);
     expect(judged(5, [QUICK, QUICK, QUICK], {}, { leaderChanges: 5 }).findings).toEqual([]);
   });
 
-  test('in a quarter of an hour are few until there are four, as in the alert', () => {
+  test('are reported from four in 15 minutes, as in the alert', () => {
     const three = { leaderChanges: 3, ...QUICK };
     expect(judged(900, [three, three, three]).findings).toEqual([]);
     const four = { leaderChanges: 4, ...QUICK };
@@ -163,7 +163,7 @@ describe('elections', () => {
   });
 });
 
-test('members without any series are judged without an error', () => {
+test('members without any series are evaluated without an error', () => {
   const bare = { atMs: NOW_MS };
   expect(judge([{ id: 'a1', name: 'm1', before: bare, after: bare }], { by: 'hand', missing: [], current: undefined }).findings).toEqual(
     [],

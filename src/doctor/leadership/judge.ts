@@ -1,4 +1,4 @@
-/** Judges the leadership by two readings of each member. Pure. */
+/** Evaluates leadership stability from two metrics samples of each member. Pure. */
 import type { Figures } from '../figures.ts';
 import { causeOf, hasSlowDisk, type Subject } from './cause.ts';
 import { earlySigns, type LeadershipFinding, timingsOf } from './early-signs.ts';
@@ -9,7 +9,7 @@ import type { Timings } from './timings.ts';
 import { networkText } from './words.ts';
 
 export interface Reading {
-  /** Hex. */
+  /** The member ID in hex. */
   readonly id: string;
   readonly name: string;
   readonly before: Figures;
@@ -25,20 +25,20 @@ export interface Judgement {
 
 interface Context {
   readonly by: 'hand' | 'schedule';
-  /** Names of members without figures. */
+  /** The names of members without metrics. */
   readonly missing: readonly string[];
   readonly current: Timings | undefined;
 }
 
-/** A leader that stops is replaced after two election timeouts at most, often before it is back. */
+/** A leader that stops is replaced within two election timeouts, often before it is back. */
 const STARTING_MS = 3_000;
-/** With fewer fsyncs between two readings, those since the start count too. */
+/** With fewer fsyncs between the two samples, all fsyncs since the member started are used. */
 const ENOUGH_FSYNCS = 50;
 
 export function judge(readings: readonly Reading[], context: Context): Judgement {
   const lately = readings.map((one) => subject(one, spanBetween(one.before, one.after)));
   const life = readings.map((one) => subject(one, spanSinceStart(one.after)));
-  // Since the start where there is nothing newer.
+  // Fall back to the values since the start where there are no recent ones.
   const latest = lately.map((one, index) => withLife(one, life[index] ?? one));
   const elections = { lately: electionsIn(lately.map(({ span }) => span)), life: electionsIn(life.map(({ span }) => span)) };
   const started = life.filter(({ span }) => span.ageMs !== undefined && span.ageMs < elections.lately.ms + STARTING_MS).length;
@@ -46,7 +46,7 @@ export function judge(readings: readonly Reading[], context: Context): Judgement
 
   const findings: LeadershipFinding[] = [];
   if (movement === 'now') findings.push(moving(latest, life, elections.lately, context));
-  // The daemon counts each election itself, and does not report old ones again.
+  // The daemon counts each election itself, so a scheduled run does not report old ones again.
   else if (movement === 'before' && context.by === 'hand') findings.push(moved(life, elections.life, context));
   for (const one of earlySigns(latest, context.current)) if (!findings.some((other) => isSame(one, other))) findings.push(one);
   return { ...elections, network: networkText(latest), findings };
@@ -70,14 +70,14 @@ function electionFinding(
 ): LeadershipFinding {
   const { members, diagnosis } = seen;
   const { cause, atFault } = diagnosis;
-  // A process that stands still answers late. That is not the network's fault.
+  // A paused process responds late, which must not be attributed to the network.
   const wanted = timingsOf(cause === 'process' ? members.filter((one) => !atFault.includes(one)) : members);
   const whole = { ...seen, current, missing, wanted };
   const timings = needsTimings(whole) ? { timings: wanted } : {};
   return { ...explain(code, whole), suspects: atFault.map(({ id }) => id), cause, ...timings };
 }
 
-/** One problem, one finding. */
+/** Each problem is reported in only one finding. */
 function isSame(one: LeadershipFinding, other: LeadershipFinding): boolean {
   return one.cause === other.cause || one.suspects.some((id) => other.suspects.includes(id));
 }

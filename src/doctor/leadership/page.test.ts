@@ -3,7 +3,7 @@ import { clockAhead } from '../figures.ts';
 import { above, type Histogram, minus, quantile } from './histogram.ts';
 import { figuresParser } from './page.ts';
 
-/** A part of the metrics of etcd 3.6.16. */
+/** An excerpt from the metrics of etcd 3.6.16. */
 const PAGE = `etcd_server_id{server_id="a6058577ef85115b"} 1
 etcd_server_quota_backend_bytes 2.147483648e+09
 etcd_server_is_leader 1
@@ -22,7 +22,7 @@ process_start_time_seconds 1.79538706871e+09
 process_open_fds 12
 `;
 
-test('a page becomes plain JSON', () => {
+test('a metrics page is parsed into plain JSON', () => {
   const parser = figuresParser();
   parser.push(PAGE);
   const figures = parser.end();
@@ -48,13 +48,13 @@ test('a page becomes plain JSON', () => {
   expect(JSON.parse(JSON.stringify(figures))).toEqual(figures);
 });
 
-test('a page of another program has no figures', () => {
+test('the metrics page of a different service yields no sample', () => {
   const parser = figuresParser();
   parser.push('process_start_time_seconds 1\n');
   expect(parser.end()).toBeUndefined();
 });
 
-test('histograms tell percentiles and slow values, also of the time between two readings', () => {
+test('histograms yield quantiles and counts of slow values, also for the interval between two samples', () => {
   const later = {
     count: 100,
     sum: 9,
@@ -78,15 +78,15 @@ test('histograms tell percentiles and slow values, also of the time between two 
   });
 });
 
-test('a histogram of another version is ignored', () => {
+test('a histogram from a different version is ignored', () => {
   const later = { count: 2, sum: 1, buckets: [] };
   expect(minus(later, { count: 1 } as Histogram)).toBe(later);
 });
 
-test('the clock of a member is off only as far as its answer proves', () => {
+test('the clock offset of a member is only as large as its response proves', () => {
   const at = Date.parse('2026-12-21T05:00:10Z');
   const date = 'Mon, 21 Dec 2026 05:00:10 GMT';
-  // The date may have been written at 05:00:10.999, and 300 ms before we got it.
+  // The date may have been generated at 05:00:10.999, and 300 ms before it was received.
   expect(clockAhead(date, at + 100, at + 400)).toBe(0);
   expect(clockAhead(date, at + 900, at + 1_200)).toBe(0);
   expect(clockAhead(date, at - 5_300, at - 5_000)).toBe(5_000);

@@ -1,17 +1,17 @@
-/** The series of a member's /metrics that show why leaders change. All exist, with the same names, in etcd 3.4 to 3.7. */
+/** The series in a member's /metrics that show why the leader changes. All of them exist under the same names in etcd 3.4 to 3.7. */
 import { pageParser, type PageParser } from '../../etcd/metrics-page.ts';
 import { serverIdIn } from '../../maintenance/observe/parse.ts';
 import type { Histogram } from './histogram.ts';
 
 const COUNTERS = {
-  // --quota-backend-bytes. Negative: none.
+  // The value of --quota-backend-bytes. A negative value means no quota.
   etcd_server_quota_backend_bytes: 'quotaBytes',
   process_start_time_seconds: 'startedSeconds',
   process_cpu_seconds_total: 'cpuSeconds',
   etcd_server_is_leader: 'leads',
-  // One more whenever the member learns of a leader: also after its start, and after it had lost touch.
+  // Incremented whenever the member learns of a leader, including after it starts and after it lost contact.
   etcd_server_leader_changes_seen_total: 'leaderChanges',
-  // One for each follower, when the leader sends a heartbeat after more than two intervals. The network has no part in it.
+  // Incremented once per follower when the leader sends a heartbeat after more than two intervals. The network does not affect it.
   etcd_server_heartbeat_send_failures_total: 'lateHeartbeats',
   etcd_server_proposals_failed_total: 'failedWrites',
   etcd_server_proposals_pending: 'waitingWrites',
@@ -25,7 +25,7 @@ const HISTOGRAMS = {
   etcd_disk_backend_commit_duration_seconds: 'commit',
 } as const;
 
-/** Smoothed by etcd, and noted twice in 30 s. */
+/** etcd smooths this value, and records it twice every 30 s. */
 const ROUND_TRIP = 'etcd_network_peer_round_trip_time_seconds';
 const DISCONNECTS = 'etcd_network_disconnected_peers_total';
 
@@ -33,9 +33,9 @@ type Counter = (typeof COUNTERS)[keyof typeof COUNTERS];
 type HistogramName = (typeof HISTOGRAMS)[keyof typeof HISTOGRAMS];
 
 export interface PageFigures extends Readonly<Partial<Record<Counter, number>>>, Readonly<Partial<Record<HistogramName, Histogram>>> {
-  /** By the hex id of the other member. */
+  /** Round-trip times by hex peer ID. */
   readonly roundTrips: Readonly<Record<string, Histogram>>;
-  /** Broken connections, by the hex id of the other member. */
+  /** Disconnect counts by hex peer ID. */
   readonly disconnects: Readonly<Record<string, number>>;
 }
 

@@ -1,24 +1,24 @@
-/** What a member did between two readings of its metrics, or since it started. */
+/** What a member did between two metrics samples, or since it started. */
 import type { Figures } from '../figures.ts';
 import { above, type Histogram, minus, quantile } from './histogram.ts';
 
 export interface Span {
   readonly ms: number;
-  /** How long the process runs. */
+  /** The uptime of the process. */
   readonly ageMs: number | undefined;
-  /** The member started during this time, so the counts begin there. */
+  /** Whether the member started during this period, in which case the counts start then. */
   readonly restarted: boolean;
   readonly leaderChanges: number;
   readonly lateHeartbeats: number;
   readonly failedWrites: number;
   readonly fsync: Histogram;
-  /** By the hex id of the other member. */
+  /** Round-trip times by hex peer ID. */
   readonly roundTrips: Readonly<Record<string, Histogram>>;
   readonly disconnects: number;
 }
 
 const NONE: Histogram = { count: 0, sum: 0, buckets: [] };
-/** The kernel computes the start from the clock, which may be corrected in between. */
+/** The start time is derived from the wall clock, which may be adjusted between samples. */
 const CLOCK_MS = 2_000;
 
 export function spanBetween(before: Figures, after: Figures): Span {
@@ -47,7 +47,7 @@ function span(before: Figures | undefined, after: Figures, ms: number): Span {
     ms,
     ageMs: ageMs(after),
     restarted: false,
-    // A member that starts learns who leads. That is no change.
+    // A member learns of the leader when it starts, which is not a leader change.
     leaderChanges: Math.max(0, grown('leaderChanges') - (before === undefined ? 1 : 0)),
     lateHeartbeats: grown('lateHeartbeats'),
     failedWrites: grown('failedWrites'),
@@ -58,8 +58,8 @@ function span(before: Figures | undefined, after: Figures, ms: number): Span {
 }
 
 /**
- * The slowest 1 % take longer than the limit. Each pause of a process can make one fsync look slow: a follower that was paused
- * four times had 4 of 152. So few slow ones count only if they are not the exception.
+ * Whether the slowest 1% take longer than the limit. Each pause of a process can make one fsync appear slow: a follower
+ * that was paused four times had 4 slow fsyncs in 152. So a few slow values count only if they are a significant share.
  */
 export function isSlow(histogram: Histogram, limitSeconds: number): boolean {
   const slow = above(histogram, limitSeconds);

@@ -9,8 +9,8 @@ import { stepsFor } from './steps.ts';
 
 test.each([
   ['cgroups', '0::/system.slice/etcd.service\n', 'system.slice/etcd.service'],
-  ['their first version', '9:name=systemd:/etcd\n4:cpu,cpuacct:/etcd\n', 'cpu,cpuacct/etcd'],
-])('the command for the CPU limit of etcd finds it with %s', async (_, groups, limited) => {
+  ['cgroup v1', '9:name=systemd:/etcd\n4:cpu,cpuacct:/etcd\n', 'cpu,cpuacct/etcd'],
+])('the suggested command finds the CPU throttling of etcd with %s', async (_, groups, limited) => {
   const folder = temporaryFolder('cgroup');
   mkdirSync(join(folder, limited), { recursive: true });
   writeFileSync(join(folder, limited, 'cpu.stat'), 'nr_periods 9\nnr_throttled 7\n');

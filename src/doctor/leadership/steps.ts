@@ -1,4 +1,4 @@
-/** What to do first: commands for this cluster. */
+/** The first steps against leader changes, with commands for this cluster. */
 import { hex } from '../../etcd/ids.ts';
 import type { Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/view.ts';
@@ -12,10 +12,10 @@ import type { Cause } from './cause.ts';
 import { DEFAULT_TIMINGS, roundsTo, type Timings } from './timings.ts';
 
 export interface Remedy {
-  /** Hex ids. */
+  /** Member IDs in hex. */
   readonly suspects: readonly string[];
   readonly cause: Cause;
-  /** To set on all members. */
+  /** The timings to set on all members. */
   readonly timings?: Timings | undefined;
   readonly current: Timings | undefined;
   readonly preVote: boolean;
@@ -34,28 +34,29 @@ export async function stepsFor(scene: Scene, { suspects, cause, timings, current
   return [...relief, ...concerned.map((member) => (cause === 'disk' ? diskStep(member) : processStep(member)))];
 }
 
-/** A slow follower stops no writes, because the others are a majority. */
+/** A slow follower does not block writes, because the other members form a majority. */
 function reliefFrom(leader: Member, scene: Scene): Step[] {
   const successor = successorIn(scene.view, leader);
   if (successor === undefined || scene.view.voters < 3) return [];
   return [
     {
-      title: `move the leadership to ${labelOf(successor)} for now: a slow follower delays the others less`,
+      title: `transfer leadership to ${labelOf(successor)} for now: a slow follower delays the others less`,
       commands: [etcdctlCommand(scene, leader.endpoint, 'move-leader', hex(successor.id))],
     },
   ];
 }
 
 function diskStep(member: Member): Step {
-  return { title: 'see which programs write to the disk', where: placeOf(member), commands: [command('iotop', '-obt', '-n', '10')] };
+  return { title: 'check which processes write to the disk', where: placeOf(member), commands: [command('iotop', '-obt', '-n', '10')] };
 }
 
-/** The first version of cgroups, as on RHEL 8, has a folder for each kind of limit: `4:cpu,cpuacct:/etcd` instead of `0::/etcd`. */
+/** cgroup v1, as on RHEL 8, has a directory per controller: `4:cpu,cpuacct:/etcd` instead of `0::/etcd`. */
 const THROTTLED = String.raw`for group in $(sed -E 's/^[^:]*:([^:]*):/\1/' /proc/$(pidof -s etcd)/cgroup); do grep -s nr_throttled /sys/fs/cgroup/$group/cpu.stat; done`;
 
 function processStep(member: Member): Step {
   return {
-    title: 'see who takes the CPU: `st` is time that the hypervisor kept, `si` and `so` are swapping, and nr_throttled counts a CPU limit',
+    title:
+      'check what uses the CPU: `st` is time stolen by the hypervisor, `si` and `so` show swapping, and nr_throttled shows throttling by a CPU limit',
     where: placeOf(member),
     commands: ['vmstat 1 10', THROTTLED],
   };

@@ -6,7 +6,7 @@ import { fakeProcess } from '../../../test/support/fake-proc.ts';
 import { currentTimings } from './current-timings.ts';
 import { DEFAULT_TIMINGS, roundsTo, timingsFor } from './timings.ts';
 
-test('the heartbeat takes about the worst round trip, and an election ten times that, within the limits of etcd', () => {
+test("the heartbeat interval is about the slowest round trip, and the election timeout ten times that, within etcd's limits", () => {
   expect(timingsFor(0.002)).toEqual({ heartbeatMs: 100, electionMs: 1_000 });
   expect(timingsFor(0.23)).toEqual({ heartbeatMs: 250, electionMs: 2_500 });
   expect(timingsFor(9)).toEqual({ heartbeatMs: 5_000, electionMs: 50_000 });
@@ -22,7 +22,7 @@ test('the timings change in two rounds, so that no election times out between tw
   expect(roundsTo(far, far)).toEqual([]);
 });
 
-describe('the timings of a member on this machine', () => {
+describe('the timings of a member on this host', () => {
   let proc: string;
   beforeEach(() => {
     proc = mkdtempSync(join(tmpdir(), 'etcd-warden-proc-'));
@@ -41,7 +41,7 @@ describe('the timings of a member on this machine', () => {
     return currentTimings({ members: [{ ...member, ...rest, ...unknown }] }, new AbortController().signal, proc);
   };
 
-  test('come from its flags and variables, or are the defaults of etcd', async () => {
+  test('come from its flags and environment variables, or are the etcd defaults', async () => {
     expect(await find()).toBeUndefined();
     runs(7, ['/usr/bin/other', `--advertise-client-urls=${CLIENT}`]);
     runs(8, ['/usr/bin/etcd', '--advertise-client-urls=https://10.9.9.9:2379', '--heartbeat-interval=900']);

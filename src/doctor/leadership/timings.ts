@@ -6,16 +6,16 @@ export interface Timings {
   readonly electionMs: number;
 }
 
-/** server/embed/config.go, the same in 3.4 to 3.7. */
+/** The defaults from server/embed/config.go, which are the same in 3.4 to 3.7. */
 export const DEFAULT_TIMINGS: Timings = { heartbeatMs: 100, electionMs: 1_000 };
 
-/** maxElectionMs there: etcd does not start with more. */
+/** maxElectionMs in the same file. etcd does not start with a higher value. */
 const LONGEST_ELECTION_MS = 50_000;
 const ELECTION_HEARTBEATS = 10;
-/** Closer figures would only pretend to be exact. */
+/** Finer values would only suggest false precision. */
 const STEP_MS = 50;
 
-/** @param roundTripSeconds the worst between two members */
+/** @param roundTripSeconds the slowest round trip between two members */
 export function timingsFor(roundTripSeconds: number): Timings {
   const rounded = Math.ceil((roundTripSeconds * 1000) / STEP_MS) * STEP_MS;
   const heartbeatMs = Math.min(LONGEST_ELECTION_MS / ELECTION_HEARTBEATS, Math.max(DEFAULT_TIMINGS.heartbeatMs, rounded));
@@ -23,8 +23,8 @@ export function timingsFor(roundTripSeconds: number): Timings {
 }
 
 /**
- * During a change, the slowest heartbeat must stay well below the shortest election timeout of any member. etcd itself
- * refuses less than five heartbeats in one timeout.
+ * During a change, the longest heartbeat interval must stay well below the shortest election timeout of any member.
+ * etcd itself rejects a timeout of fewer than five heartbeats.
  */
 export function roundsTo(wanted: Timings, current: Timings): readonly (readonly Setting[])[] {
   const heartbeat = wanted.heartbeatMs === current.heartbeatMs ? [] : [{ flag: 'heartbeat-interval', value: String(wanted.heartbeatMs) }];

@@ -1,4 +1,4 @@
-/** Sentences about the measurements of members. Pure. */
+/** Formats member measurements as sentences. Pure. */
 import { formatDurationShort } from '../../config/units.ts';
 import { TROUBLE } from '../../telemetry/limits.ts';
 import { linksOf, type Link, type Subject } from './cause.ts';
@@ -13,7 +13,7 @@ export function times(count: number): string {
   return count === 1 ? 'once' : count === 2 ? 'twice' : `${count} times`;
 }
 
-/** Counts instead of a percentile: one long fsync among a few is a percentile too. */
+/** Reports counts instead of a percentile, because with few fsyncs a single long one determines the percentile. */
 export function fsyncText(members: readonly Subject[]): string | undefined {
   const count = members.reduce((sum, { span }) => sum + span.fsync.count, 0);
   const slow = members.reduce((sum, { span }) => sum + above(span.fsync, TROUBLE.fsyncSeconds), 0);
@@ -21,7 +21,7 @@ export function fsyncText(members: readonly Subject[]): string | undefined {
   return `${slow === 0 ? 'none' : slow} of ${count} WAL fsyncs on ${namesOf(members)} took more than ${secondsText(TROUBLE.fsyncSeconds)}`;
 }
 
-/** Such as `m2 6, m1 none and m3 none`. */
+/** Lists late heartbeats, such as `m2 6, m1 none and m3 none`. */
 export function lateText(members: readonly Subject[]): string {
   const sorted = members.toSorted((a, b) => b.span.lateHeartbeats - a.span.lateHeartbeats);
   return `heartbeats sent late as leader: ${namesOf(sorted.map(({ name, span }) => ({ name: `${name} ${span.lateHeartbeats || 'none'}` })))}`;
@@ -42,7 +42,7 @@ export function networkText(members: readonly Subject[]): string | undefined {
   return worst && `the slowest round trip is ${secondsText(worst.seconds)}, from ${worst.from.name} to ${worst.to.name}`;
 }
 
-/** What a slow network would delay, beside one that is not. */
+/** Lists the slow links, and the slowest of the remaining links for comparison. */
 export function linksText(slow: readonly Link[], members: readonly Subject[]): string {
   const rest = worstOf(linksOf(members).filter(({ from, to }) => !slow.some((one) => one.from.id === from.id && one.to.id === to.id)));
   const listed = slow.map(({ from, to, seconds }) => `${from.name} to ${to.name} ${secondsText(seconds)}`);

@@ -1,6 +1,6 @@
 /**
- * Opens a log, whatever it is packed in: gzip, zstd, UTF-16, or nothing. The text comes as latin1, one
- * character a byte, because that is several times as fast as UTF-8. Lines of interest are decoded later.
+ * Opens a log that is plain, compressed with gzip or zstd, or encoded as UTF-16. The text is returned as latin1, one
+ * character per byte, because that is several times faster than UTF-8. Relevant lines are decoded later.
  */
 import { Readable } from 'node:stream';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
@@ -9,33 +9,33 @@ import { formatOf } from './formats.ts';
 
 export interface LogBytes {
   readonly text: AsyncIterable<string>;
-  /** What ended the text early, such as a cut gzip file. Known after the last piece. */
+  /** Returns why the text ended early, such as a truncated gzip file. It is known only after the last chunk. */
   damage(): string | undefined;
 }
 
-/** Enough to recognise a file, even if a pipe brings it in small pieces. */
+/** Enough to recognize a format, even if a pipe delivers the file in small chunks. */
 const HEAD_BYTES = 1024;
 const PIECE_BYTES = 1024 * 1024;
 
-/** @throws WardenError `usage` for a file that is no text */
+/** @throws WardenError `usage` if the file is not text */
 export async function openLog(input: Readable, signal: AbortSignal): Promise<LogBytes> {
   let bytes = await peek(input.iterator() as AsyncIterator<Buffer>);
   let damage: string | undefined;
-  // A compressed file in another one is a mistake that happens with scripts.
+  // Scripts sometimes compress a file twice by mistake.
   for (let layer = 0; layer < 2; layer += 1) {
     const packing = packingOf(bytes.head);
     if (packing === undefined) break;
     bytes = await peek(unpack(bytes.all, packing, signal, (reason) => (damage = reason)));
   }
   const format = formatOf(bytes.head);
-  if (format !== undefined) throw usageError(`this is no log of etcd, but ${format.name}`, format.hint);
+  if (format !== undefined) throw usageError(`this is not an etcd log, but ${format.name}`, format.hint);
   const encoding = encodingOf(bytes.head);
   return { text: encoding === undefined ? plain(bytes.all) : recode(bytes.all, encoding), damage: () => damage };
 }
 
 interface Peeked {
   readonly head: Buffer;
-  /** Everything, with the head. */
+  /** All bytes, including the head. */
   readonly all: AsyncGenerator<Buffer, void, undefined>;
 }
 
@@ -66,7 +66,7 @@ function packingOf(head: Buffer): Packing | undefined {
   return head.length >= 4 && head.readUInt32LE(0) === 0xfd2fb528 ? 'zstd' : undefined;
 }
 
-/** A damaged or cut file gives what can be read, because that can be all that is left of a log. */
+/** Yields whatever can be read from a damaged or truncated file, because that may be all that is left of the log. */
 async function* unpack(
   bytes: AsyncIterable<Buffer>,
   packing: Packing,
@@ -83,7 +83,7 @@ async function* unpack(
     signal.throwIfAborted();
     const { code, message } = error as NodeJS.ErrnoException;
     if (code === undefined || !/^(?:Z_|ZSTD_)/.test(code)) throw error;
-    fail(code === 'Z_BUF_ERROR' ? `the ${packing} file ends too early` : `the ${packing} file is damaged (${message})`);
+    fail(code === 'Z_BUF_ERROR' ? `the ${packing} file is truncated` : `the ${packing} file is damaged (${message})`);
   } finally {
     source.destroy();
   }
@@ -92,7 +92,7 @@ async function* unpack(
 function encodingOf(head: Buffer): 'utf-16le' | 'utf-16be' | undefined {
   if (head[0] === 0xff && head[1] === 0xfe) return 'utf-16le';
   if (head[0] === 0xfe && head[1] === 0xff) return 'utf-16be';
-  // The end of a file from Windows has no mark. Its letters still have a zero each.
+  // The tail of a file from Windows has no byte order mark, but each ASCII character still has a zero byte.
   const sample = head.subarray(0, HEAD_BYTES);
   const zeros = (from: number): number => sample.filter((byte, index) => index % 2 === from && byte === 0).length;
   const most = sample.length * 0.4;

@@ -1,38 +1,38 @@
-/** Elections in a log, and why they happened. */
+/** The leader elections in a log, and their causes. */
 
-/** What the log says about the time of an election. Some of it follows the election. */
+/** What the log shows around the time of an election. Some of it is logged after the election. */
 export interface Signs {
-  /** The old leader told its successor to take over. */
+  /** The old leader transferred leadership to its successor. */
   handedOver?: boolean;
-  /** The old leader got a signal to stop. */
+  /** The old leader received a signal to stop. */
   stopped?: boolean;
   /** The connections to the old leader were closed or refused. */
   ended?: boolean;
-  /** The member whose log it is started again since the last leader. */
+  /** The member that wrote the log has restarted since it last had a leader. */
   restarted?: boolean;
-  /** The old leader stepped down because it did not reach a majority. */
+  /** The old leader stepped down because it lost quorum. */
   noQuorum?: boolean;
-  /** The log's member gave its vote to the new leader, and noticed nothing before. */
+  /** The member that wrote the log voted for the new leader, and noticed no problem before that. */
   voted?: boolean;
-  /** This member asked for votes although the leader was alive for the others. */
+  /** The member that requested votes although the others could still reach the leader. */
   disturbedBy?: string;
-  /** The longest delay of a heartbeat that the old leader reported itself. */
+  /** The longest heartbeat delay that the old leader reported itself. */
   lateMs?: number;
-  /** The longest fdatasync of the WAL. etcd reports those above a second. */
+  /** The longest WAL fdatasync. etcd logs those that take more than a second. */
   syncMs?: number;
 }
 
 export interface Election {
   readonly cluster: string;
   readonly term: number;
-  /** Hex ids. `from` is empty if the log begins later. */
+  /** Member IDs in hex. `from` is empty if the log starts too late to show the old leader. */
   readonly from: string;
   readonly to: string;
-  /** When the new leader was known. */
+  /** When the new leader became known. */
   readonly timeMs: number | undefined;
-  /** Undefined if the member did not notice the time without a leader. */
+  /** Undefined if the member did not notice the period without a leader. */
   readonly leaderlessMs: number | undefined;
-  /** Hex id of the member whose log it is. */
+  /** The hex ID of the member that wrote the log. */
   readonly seenBy: string;
   readonly signs: Signs;
 }
@@ -52,7 +52,7 @@ export const CAUSES = [
 ] as const;
 export type Cause = (typeof CAUSES)[number];
 
-/** Their reason is known. */
+/** Elections with these causes are intentional. */
 const PLANNED: readonly Cause[] = ['handed-over', 'stopped'];
 
 export function isPlanned(election: Election): boolean {
@@ -74,11 +74,11 @@ export function causeOf({ from, seenBy, signs }: Election): Cause {
   return signs.voted === true ? 'unclear' : 'silent';
 }
 
-/** Elections of a log with many more are counted, but not kept. */
+/** The maximum number of elections to keep. Older ones are only counted. */
 export const MOST_KEPT = 10_000;
 const LONGEST = 5;
 
-/** Several members see the same election. Its term identifies it. */
+/** Several members observe the same election, which is identified by its term. */
 export class Elections {
   readonly #kept = new Map<string, Election>();
   readonly #losses = new Map<string, number>();
@@ -89,7 +89,7 @@ export class Elections {
     const key = `${election.cluster} ${election.term}`;
     const known = this.#kept.get(key);
     this.#kept.set(key, known === undefined ? election : merge(known, election));
-    // Many at once, because a map gets slow when its first entries are deleted one by one.
+    // Trim in batches, because a Map gets slow when its first entries are deleted one by one.
     if (this.#kept.size >= 2 * MOST_KEPT) this.#trim();
   }
 
@@ -120,11 +120,11 @@ export class Elections {
 
 export interface ElectionSummary {
   readonly count: number;
-  /** The newest {@link MOST_KEPT}, oldest first. */
+  /** The newest {@link MOST_KEPT} elections, oldest first. */
   readonly kept: readonly Election[];
-  /** Those with the longest time without a leader. */
+  /** The elections with the longest time without a leader. */
   readonly longest: readonly Election[];
-  /** How often each member lost the leadership. */
+  /** How often each member lost leadership. */
   readonly losses: readonly { readonly id: string; readonly times: number }[];
 }
 
@@ -139,7 +139,7 @@ function merge(one: Election, other: Election): Election {
   };
 }
 
-/** The old leader knows best why it lost the leadership, and a member that was down knows nothing. */
+/** The old leader knows best why it lost leadership, and a member that was down knows nothing. */
 function rank({ from, seenBy, signs }: Election): number {
   return from !== '' && from === seenBy ? 2 : signs.restarted === true ? 0 : 1;
 }

@@ -1,29 +1,25 @@
-/** Names what a file is that holds no lines of etcd. */
+/** Identifies the type of a file that contains no etcd log lines. */
 import { packedFormat } from '../../archive/packed-formats.ts';
 
 export interface Format {
-  /** After `this is no log of etcd, but`. */
+  /** Completes the sentence `this is not an etcd log, but`. */
   readonly name: string;
   readonly hint?: string;
 }
 
 const WANTED = 'for example: journalctl -u etcd | etcd-warden doctor --log -';
 
-/** By the bytes at a position. */
+/** Formats that are identified by magic bytes at an offset. */
 const MAGIC: readonly (readonly [offset: number, bytes: string, format: Format])[] = [
-  [
-    16,
-    '\xed\xda\x0c\xed',
-    { name: 'a database of etcd', hint: 'to check a snapshot or a copy of member/snap/db: etcd-warden verify FILE' },
-  ],
-  [0, 'LPKSHHRH', { name: 'a binary journal of systemd', hint: 'journalctl --file FILE -u etcd | etcd-warden doctor --log -' }],
-  [0, '\x7fELF', { name: 'a program' }],
+  [16, '\xed\xda\x0c\xed', { name: 'an etcd database', hint: 'to check a snapshot or a copy of member/snap/db: etcd-warden verify FILE' }],
+  [0, 'LPKSHHRH', { name: 'a binary systemd journal', hint: 'journalctl --file FILE -u etcd | etcd-warden doctor --log -' }],
+  [0, '\x7fELF', { name: 'an executable' }],
   [0, 'age-encryption.org/', { name: 'a file encrypted with age' }],
-  // A WAL begins with a record for its checksum: the length with padding, and the type 4.
-  [0, '\x04\0\0\0\0\0\0\x84\x08\x04\x10', { name: 'a WAL file of etcd', hint: 'the log is what etcd prints, not its WAL' }],
+  // A WAL starts with a checksum record: the length with padding, and the type 4.
+  [0, '\x04\0\0\0\0\0\0\x84\x08\x04\x10', { name: 'an etcd WAL file', hint: 'the log is what etcd prints, not its WAL' }],
 ];
 
-/** For files that are no text. */
+/** Identifies files that are not text. */
 export function formatOf(head: Buffer): Format | undefined {
   if (head.length === 0) return { name: 'an empty file', hint: WANTED };
   const known = MAGIC.find(([offset, bytes]) => head.toString('latin1', offset, offset + bytes.length) === bytes);
@@ -32,29 +28,32 @@ export function formatOf(head: Buffer): Format | undefined {
   return packed && { name: packed.name, hint: `${packed.unpack} | etcd-warden doctor --log -` };
 }
 
-/** By the beginning of some line. */
+/** Formats that are identified by the start of any line. */
 const TEXTS: readonly (readonly [pattern: RegExp, format: Format])[] = [
   [
     /^[IWEF]\d{4} \d\d:\d\d:\d\d\.\d+ +\d+ [\w.-]+\.go:\d+\]/m,
-    { name: 'the log of a component of Kubernetes, such as kube-apiserver or kubelet' },
+    { name: 'the log of a Kubernetes component, such as kube-apiserver or kubelet' },
   ],
-  [/^-- No entries --/, { name: 'an empty answer of journalctl', hint: 'name the unit of etcd with -u, and run journalctl as root' }],
-  [/^__CURSOR=/m, { name: 'an export of the journal', hint: 'use the usual output: journalctl -u etcd | etcd-warden doctor --log -' }],
-  [/"apiVersion":"audit\.k8s\.io/, { name: 'an audit log of Kubernetes' }],
+  [/^-- No entries --/, { name: 'empty journalctl output', hint: 'specify the etcd unit with -u, and run journalctl as root' }],
+  [/^__CURSOR=/m, { name: 'a journal export', hint: 'use the default output format: journalctl -u etcd | etcd-warden doctor --log -' }],
+  [/"apiVersion":"audit\.k8s\.io/, { name: 'a Kubernetes audit log' }],
   [/^\s*<(?:!doctype|html)/i, { name: 'an HTML page' }],
-  [/^# (?:HELP|TYPE) /m, { name: 'a page of metrics' }],
-  [/^(?:apiVersion|kind): /m, { name: 'a manifest of Kubernetes' }],
-  [/^\S+ \S+ \S+ \[[^\]]+\] "[A-Z]+ /m, { name: 'the log of a web server' }],
-  [/^\{"level":\d+,/m, { name: 'the log of another program, perhaps of etcd-warden itself' }],
-  [/^(?:\S+ )*\{.*"(?:msg|message|log|MESSAGE)"/m, { name: 'the log of another program, in JSON' }],
-  [/^\w{3} [ \d]\d \d\d:\d\d:\d\d \S+ [^:[]+(?:\[\d+\])?: /m, { name: 'a system log without lines of etcd' }],
+  [/^# (?:HELP|TYPE) /m, { name: 'a metrics page' }],
+  [/^(?:apiVersion|kind): /m, { name: 'a Kubernetes manifest' }],
+  [/^\S+ \S+ \S+ \[[^\]]+\] "[A-Z]+ /m, { name: 'a web server log' }],
+  [/^\{"level":\d+,/m, { name: 'the log of a different application, perhaps etcd-warden itself' }],
+  [/^(?:\S+ )*\{.*"(?:msg|message|log|MESSAGE)"/m, { name: 'the JSON log of a different application' }],
+  [/^\w{3} [ \d]\d \d\d:\d\d:\d\d \S+ [^:[]+(?:\[\d+\])?: /m, { name: 'a system log without etcd lines' }],
   [/^\s*[[{]/, { name: 'a JSON document' }],
 ];
 
-/** For text. @param sample its beginning */
+/**
+ * Identifies a text file.
+ * @param sample the start of the file
+ */
 export function textFormat(sample: string): Format {
   const zeros = sample.split('\0').length - 1;
   if (zeros > sample.length / 20) return { name: 'binary data', hint: WANTED };
-  const known = TEXTS.find(([pattern]) => pattern.test(sample))?.[1] ?? { name: 'text without lines of etcd' };
+  const known = TEXTS.find(([pattern]) => pattern.test(sample))?.[1] ?? { name: 'text without etcd log lines' };
   return { hint: WANTED, ...known };
 }

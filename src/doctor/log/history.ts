@@ -1,14 +1,14 @@
-/** What one member's log tells: its leaders one after the other, and the signs of trouble before each change. */
+/** The history in one member's log: its successive leaders, and the signs of trouble before each change. */
 import type { Election, Elections, Signs } from './elections.ts';
 import type { LogEvent, OtherCluster, Settings } from '../../etcd/log/events.ts';
 import type { Fault } from '../../etcd/log/faults.ts';
 
-/** Signs that are older say nothing about an election. It is twice etcd's usual delay before it reports a lost connection. */
+/** Older signs are unrelated to an election. This is twice etcd's usual delay before it reports a lost connection. */
 const BEFORE_MS = 15_000;
-/** A member that stood still reports it only when it has noticed the new leader; a stopped one closes its connections last. */
+/** A paused member reports the pause only after it has noticed the new leader, and a stopping member closes its connections last. */
 const AFTER_MS = 5_000;
 
-/** `EOF`, refused and reset connections: no process holds them any more. */
+/** `EOF` and refused or reset connections mean that no process holds the other end any more. */
 const ENDED = /EOF|connection refused|connection reset|broken pipe/;
 
 export interface SeenFault extends Fault {
@@ -17,25 +17,25 @@ export interface SeenFault extends Fault {
   readonly timeMs: number | undefined;
 }
 
-/** How often members of another cluster called this one, or answered it. */
+/** How often this member exchanged requests with members of a different cluster. */
 export interface Strangers {
   times: number;
   lastMs: number | undefined;
-  /** Members of this cluster at whose addresses the other one answers. */
+  /** Members of this cluster at whose addresses the other cluster responds. */
   readonly peers: Set<string>;
   /** Members of the other cluster. Empty if the log does not name them. */
   readonly callers: Set<string>;
 }
 
-/** A time in which this member had no leader, as far as the log tells. */
+/** A period in which this member had no leader, as far as the log shows. */
 export interface Leaderless {
-  /** Empty if the log does not tell who led before. */
+  /** Empty if the log does not show the previous leader. */
   readonly from: string;
   readonly sinceMs: number;
   readonly untilMs: number;
 }
 
-/** More are no cluster. */
+/** No real cluster has more members. */
 const MOST = 100;
 
 export class History {
@@ -46,15 +46,15 @@ export class History {
   electionMs: number | undefined;
   dataDir = '';
   walDir = '';
-  /** Undefined while the member works. */
+  /** Undefined while the member is healthy. */
   fault: SeenFault | undefined;
   restarts = 0;
-  /** Times at which this member alone lost the leader. */
+  /** How often only this member lost contact with the leader. */
   contactLosses = 0;
   longestContactLossMs = 0;
-  /** Undefined after it has found a leader. */
+  /** Undefined once the member has found a leader. */
   leaderless: Leaderless | undefined;
-  /** etcd's sentence that blames the disk. */
+  /** How often etcd logged its message that blames the disk. */
   blamedDisk = 0;
   slowSyncs = 0;
   longestSyncMs = 0;
@@ -64,15 +64,15 @@ export class History {
   /** Reads that waited for the leader. */
   readWaits = 0;
   clock: { readonly peer: string; readonly ms: number; readonly timeMs: number | undefined } | undefined;
-  /** By the id of the other cluster. */
+  /** Contacts with foreign clusters, by cluster ID. */
   readonly strangers = new Map<string, Strangers>();
-  /** Members of its own cluster, with itself, as far as the log lists them. */
+  /** The members of its own cluster, including itself, as far as the log lists them. */
   readonly listed = new Set<string>();
-  /** Why members of its own cluster do not answer. `ended`: no process holds the connections any more. */
+  /** Why members of its own cluster are unreachable. `ended` means that no process holds the connections any more. */
   readonly unreachable = new Map<string, 'ended' | 'silent'>();
   readonly #elections: Elections;
   #met = false;
-  /** The process started after its last error. */
+  /** Whether the process has started since its last error. */
   #fresh = false;
   #booted = false;
   #leader = '';
@@ -83,7 +83,7 @@ export class History {
   #signsMs: number | undefined;
   #endedMs = new Map<string, number>();
   #preVotes = false;
-  /** Who asked before a vote since the last election. */
+  /** The members that have requested a pre-vote since the last election. */
   readonly #askers = new Set<string>();
   #last: Election | undefined;
 
@@ -91,16 +91,16 @@ export class History {
     this.#elections = elections;
   }
 
-  /** `unknown`: the log holds no election. */
+  /** Returns `unknown` if the log contains no election. */
   get leadership(): 'leader' | 'none' | 'unknown' {
     if (this.#term !== 0 && this.#lost === undefined) return 'leader';
     return this.#lost !== undefined || this.#campaignMs !== undefined ? 'none' : 'unknown';
   }
 
-  /** Whether it works with members of its own cluster. `unknown`: the log does not list them. */
+  /** Whether the member is in contact with members of its own cluster. Returns `unknown` if the log does not list them. */
   get company(): 'met' | 'alone' | 'unknown' {
     const others = [...this.listed].some((id) => id !== this.id);
-    // It needed their votes.
+    // A leader must have received votes from other members.
     if (this.#met || (others && this.leadership === 'leader')) return 'met';
     return this.listed.size > 0 ? 'alone' : 'unknown';
   }
@@ -113,14 +113,14 @@ export class History {
     this.walDir = walDir || this.walDir;
   }
 
-  /** @param start what the new process told before its id */
+  /** @param start what the new process logged before its ID */
   continueWith(start: History): void {
     this.learn(start);
     this.name = start.name || this.name;
     for (const id of start.listed) this.listed.add(id);
   }
 
-  /** The new process can belong to another cluster. */
+  /** The new process may belong to a different cluster. */
   #start(): void {
     this.#fresh = true;
     this.#met = false;
@@ -185,7 +185,7 @@ export class History {
       case 'peer-back':
         this.#met = true;
         this.unreachable.delete(event.peer);
-        // It has the right data again, or its address was corrected.
+        // The peer has the correct data again, or its address was fixed.
         for (const [theirs, { peers }] of this.strangers) if (peers.delete(event.peer) && peers.size === 0) this.strangers.delete(theirs);
         return;
       case 'other-cluster':
@@ -199,12 +199,12 @@ export class History {
     }
   }
 
-  /** Several lines report one error. A start that fails again and again is one error too. */
+  /** Several lines can report one error. A start that fails repeatedly also counts as one error. */
   fail({ code, text }: Fault, timeMs: number | undefined): void {
     const known = this.fault;
     const again = known === undefined || this.#fresh || !isWithin(known.timeMs ?? timeMs ?? 0, timeMs ?? known.timeMs ?? 0, 1000);
     this.#fresh = false;
-    // Go repeats etcd's last words, and then prints its stack.
+    // Go repeats etcd's last message, and then prints its stack trace.
     const echo = text === '' || text.startsWith('panic: ');
     if (known !== undefined && code !== known.code && code === 'start-failed') return;
     if (known !== undefined && !again && echo && known.code !== 'start-failed') return;
@@ -219,14 +219,14 @@ export class History {
   #miss(timeMs: number | undefined): void {
     if (timeMs === undefined) return;
     const { from, sinceMs, untilMs } = this.leaderless ?? { from: this.#lost?.from ?? this.#leader, sinceMs: timeMs, untilMs: timeMs };
-    // Without raft's lines, the end of such a time is not in the log.
+    // Without raft's lines, the log does not show the end of a leaderless period.
     const same = this.#lost !== undefined || isWithin(untilMs, timeMs, BEFORE_MS);
     this.leaderless = { from, sinceMs: same ? sinceMs : timeMs, untilMs: timeMs };
   }
 
   #sign(sign: Signs, timeMs: number | undefined): void {
     const last = this.#last;
-    // The old leader's own delays.
+    // The old leader may log its own delays after the election.
     if (last !== undefined && last.from === this.id && isWithin(last.timeMs, timeMs, AFTER_MS) && sign.disturbedBy === undefined) {
       if (sign.stopped !== true && sign.handedOver !== true) Object.assign(last.signs, longest(last.signs, sign));
     }
@@ -238,7 +238,7 @@ export class History {
 
   #losePeer(peer: string, reason: string, timeMs: number | undefined): void {
     const ended = ENDED.test(reason);
-    // etcd reports the end of a connection in several lines, some without a reason.
+    // etcd reports a closed connection in several lines, some without a reason.
     if ((reason !== '' || !this.unreachable.has(peer)) && this.unreachable.size < MOST)
       this.unreachable.set(peer, ended ? 'ended' : 'silent');
     if (!ended) return;
@@ -255,7 +255,7 @@ export class History {
 
   #follow({ from, to, term }: LogEvent & { kind: 'leader' }, timeMs: number | undefined): void {
     const before = from || this.#lost?.from || this.#leader;
-    // Terms only grow. An older log follows in the same file.
+    // Terms only increase, so a lower term means that an older log follows in the same file.
     const known = this.#term !== 0 && term >= this.#term;
     if (known && term === this.#term && to === before) {
       if (this.#lost !== undefined && this.#signs.restarted !== true) {
@@ -282,7 +282,7 @@ export class History {
     if (endedMs !== undefined && isWithin(endedMs, timeMs, BEFORE_MS)) signs.ended = true;
     const known = signs.restarted === true || signs.ended === true || signs.noQuorum === true || from === this.id;
     if (!known && this.#lost !== undefined && this.#campaignMs === undefined && !this.#askers.has(to)) {
-      // Where members ask before they vote, a vote without that question follows an order of the leader.
+      // With pre-vote enabled, a vote without a preceding pre-vote is the result of a leadership transfer.
       if (this.#preVotes) signs.handedOver = true;
       else signs.voted = true;
     }
@@ -300,7 +300,7 @@ export class History {
     this.#elections.add(this.#last);
   }
 
-  /** The least that the log proves: a member looks for a new leader after an election timeout without a heartbeat. */
+  /** Returns the minimum that the log proves: a member starts an election after an election timeout without a heartbeat. */
   #leaderless(signs: Signs, endedMs: number | undefined, timeMs: number | undefined): number | undefined {
     if (timeMs === undefined || this.#lost?.timeMs === undefined || signs.restarted === true) return undefined;
     const noticed = Math.min(this.#lost.timeMs, this.#campaignMs ?? Infinity);

@@ -6,7 +6,7 @@ import { type LogReport, readLog } from './read.ts';
 const START = Date.parse('2026-12-21T05:00:00Z');
 const [A, B, C] = ['aaaaaaaaaaaaaaa1', 'bbbbbbbbbbbbbbb2', 'ccccccccccccccc3'] as const;
 
-/** A line as zap writes it. */
+/** Formats a log line as zap does. */
 function line(seconds: number, msg: string, fields: Readonly<Record<string, unknown>> = {}): string {
   const ts = new Date(START + seconds * 1000).toISOString();
   return JSON.stringify({ level: 'info', ts, caller: 'etcdserver/server.go:1', msg, ...fields });
@@ -30,24 +30,24 @@ function read(...lines: readonly string[]): Promise<LogReport> {
 
 const causes = ({ elections }: LogReport) => elections.kept.map(causeOf);
 
-describe('why a leader lost the leadership', () => {
-  it('is the disk only if a sync of the WAL was slow', async () => {
+describe('the reason why a leader lost leadership', () => {
+  it('is the disk only if a WAL sync was slow', async () => {
     const before = [leads(0, 2, A, A), late(10, '2.5s')];
     const after = changes(10.1, 3, A, A, B);
     expect(causes(await read(...before, after))).toEqual(['standstill']);
     expect(causes(await read(...before, line(10, 'slow fdatasync', { took: '2.6s' }), after))).toEqual(['slow-disk']);
-    // An hour ago it was slow, too.
+    // A slow sync an hour earlier does not count.
     expect(causes(await read(leads(0, 2, A, A), line(1, 'slow fdatasync', { took: '2.6s' }), changes(3600, 3, A, A, B)))).toEqual([
       'standstill',
     ]);
   });
 
-  it('is a lost majority if the leader stepped down by itself', async () => {
+  it('is lost quorum if the leader stepped down on its own', async () => {
     const quorum = line(10, `${A} stepped down to follower since quorum is not active`);
     expect(causes(await read(leads(0, 2, A, A), quorum, loses(10, 2, A, A), leads(12, 3, A, B)))).toEqual(['no-quorum']);
   });
 
-  it('is another member if that one asks for votes while the leader is alive', async () => {
+  it('is another member if that member requests votes while the leader is alive', async () => {
     const vote = line(
       10,
       `${A} [logterm: 2, index: 9, vote: 0] ignored MsgVote from ${C} [logterm: 2, index: 8] at term 2: lease is not expired`,
@@ -55,13 +55,13 @@ describe('why a leader lost the leadership', () => {
     expect(causes(await read(leads(0, 2, A, B), vote, loses(11, 3, A, B), leads(12, 3, A, B)))).toEqual(['disturbed']);
   });
 
-  it('is no reason for an election if only this member lost sight of the leader', async () => {
+  it('is not sought, and no election is counted, if only this member lost contact with the leader', async () => {
     const { elections, members } = await read(leads(0, 2, A, B), loses(10, 2, A, B), leads(15, 2, A, B));
     expect([elections.count, members[0]?.contactLosses]).toEqual([0, 1]);
   });
 });
 
-describe('the log of a member that belongs to another cluster', () => {
+describe('the log of a member that belongs to a different cluster', () => {
   const start = (name: string) => line(0, 'starting an etcd server', { 'etcd-version': '3.6.16', name, 'data-dir': '/data' });
   const lists = (id: string) => line(0, 'added member', { 'added-peer-id': id, 'added-peer-peer-urls': [`http://${id}:2380`] });
   const refused = (seconds: number, caller: string) =>
@@ -75,7 +75,7 @@ describe('the log of a member that belongs to another cluster', () => {
   const found = ({ findings }: LogReport) => findings.map(({ code, subject }) => [code, subject]);
 
   it('names this member, not the healthy ones that call it', async () => {
-    // It leads itself, or it waits for members that do not exist.
+    // The member is its own leader, or waits for members that do not exist.
     for (const state of [
       [lists(A), leads(1, 2, A, A)],
       [lists(A), lists('dddddddddddddddd'), line(7, `${A} is starting a new election at term 2`)],
@@ -87,19 +87,19 @@ describe('the log of a member that belongs to another cluster', () => {
     }
   });
 
-  it('is recognised without the lines of raft', async () => {
+  it("is recognized without raft's lines", async () => {
     expect(found(await read(...calls))).toEqual([['other-cluster', A]]);
   });
 
-  it('leaves the decision to a person if two members belong to different clusters and no third one answers', async () => {
+  it('leaves the decision to an operator if two members belong to different clusters and no third one responds', async () => {
     const { findings } = await read(start('m1'), lists(A), leads(1, 2, A, A), refused(9, B));
     expect(findings.map(({ subject, steps }) => [subject, steps])).toEqual([[`m1 or ${B}`, undefined]]);
   });
 
-  it('does not blame a member that works with others, even if it is the one that calls', async () => {
+  it('does not blame a member that is in contact with its peers, even if it sends the requests', async () => {
     expect(found(await read(start('m1'), lists(A), lists(B), leads(1, 2, A, A), ...calls))).toEqual([['stranger-calls', 'm1']]);
     expect(found(await read(leads(1, 2, A, C), ...calls))).toEqual([['stranger-calls', A]]);
-    // Its lines begin after it became the leader.
+    // The log starts after the member became the leader.
     expect(found(await read(line(1, 'peer became active', { 'peer-id': B }), ...calls))).toEqual([['stranger-calls', A]]);
   });
 });
@@ -114,37 +114,37 @@ describe('a member without a leader', () => {
     line(22, `${A} is starting a new election at term 2`),
   ];
 
-  it('is reported with the time, and with what the logs of the others tell', async () => {
+  it('is reported with the time, and with advice to read the logs of the other members', async () => {
     const { findings } = await read(leads(0, 2, A, B), ...lost);
     expect(findings).toMatchObject([
       {
         code: 'leader-missing',
         subject: A,
-        measured: `${A} had no leader from 2026-12-21 05:00:10 until the log ends, 12s later; before, ${B} led`,
-        evidence: [expect.stringContaining(`${B} were closed or refused`), expect.stringContaining(`${C} did not answer`)],
+        measured: `${A} had no leader from 2026-12-21 05:00:10 until the end of the log, 12s later; the previous leader was ${B}`,
+        evidence: [expect.stringContaining(`${B} were closed or refused`), expect.stringContaining(`${C} did not respond`)],
         remedy: expect.stringContaining(`the logs of ${B} and ${C}`),
       },
     ]);
-    // Without the lines of raft, which have the level info.
+    // A log at the warn level lacks raft's lines, which have the info level.
     const warnings = [10, 16, 22].map((seconds) => line(seconds, 'serving /health false; no leader'));
     expect((await read(...warnings)).findings.map(({ measured }) => measured)).toEqual([expect.stringContaining('12s later')]);
   });
 
-  it('is no problem any more once it has found one', async () => {
+  it('is no longer a problem once it has found a leader', async () => {
     const { findings, members } = await read(leads(0, 2, A, B), ...lost, leads(22.5, 2, A, B));
     expect([findings, members[0]?.longestContactLossMs]).toEqual([[], 12_500]);
     expect((await read(leads(0, 2, A, B), ...lost, leads(22.5, 3, A, C))).elections.longest[0]?.leaderlessMs).toBe(12_500);
   });
 });
 
-describe('a panic of Go', () => {
+describe('a Go panic', () => {
   const start = line(0, 'starting an etcd server', { 'etcd-version': '3.6.16', name: 'm1' });
   const codes = async (...lines: readonly string[]) => (await read(start, ...lines)).findings.map(({ code, measured }) => [code, measured]);
 
   it('on a damaged page is a damaged database', async () => {
     const page = 'panic: assertion failed: Page expected to be: 107, but self identifies as 155';
     expect(await codes(page, '', 'goroutine 1 [running]:')).toEqual([
-      ['database-damaged', `etcd ended at 2026-12-21T05:00:00.000Z: ${page}`],
+      ['database-damaged', `etcd exited at 2026-12-21T05:00:00.000Z: ${page}`],
     ]);
     const unknown = 'panic: runtime error: index out of range [9] with length 3';
     expect(await codes(unknown, 'go.etcd.io/bbolt.(*Cursor).search(0xc000)')).toEqual([
@@ -153,10 +153,10 @@ describe('a panic of Go', () => {
     expect(await codes(unknown, 'main.main()')).toEqual([['start-failed', expect.stringContaining('index out of range')]]);
   });
 
-  it('repeats the last words of etcd, and does not count twice', async () => {
+  it("repeats etcd's last message, and is not counted twice", async () => {
     const words = line(1, 'failed to open database', { error: 'invalid database' }).replace('info', 'panic');
     expect(await codes(words, 'panic: failed to open database', 'go.etcd.io/bbolt.Open(0x1)')).toEqual([
-      ['database-damaged', 'etcd ended at 2026-12-21T05:00:01.000Z: invalid database'],
+      ['database-damaged', 'etcd exited at 2026-12-21T05:00:01.000Z: invalid database'],
     ]);
   });
 });
@@ -177,7 +177,7 @@ describe('findings', () => {
       {
         code: 'slow-disk',
         subject: A,
-        measured: `2 syncs of the WAL of ${A} took over a second, the longest 2.6s, and 2 elections followed within seconds`,
+        measured: `2 WAL syncs on ${A} took over a second, the longest 2.6s, and 2 elections followed within seconds`,
       },
     ]);
   });
@@ -195,13 +195,13 @@ describe('findings', () => {
         code: 'leader-changes',
         measured: '8 elections within 3m1s',
         evidence: expect.arrayContaining([
-          'etcd blamed a slow disk for 4 late heartbeats, but logged no sync of the WAL above a second: the log does not prove a slow disk',
+          'etcd blamed a slow disk for 4 late heartbeats, but logged no WAL sync that took over a second: the log does not prove a slow disk',
         ]),
       },
     ]);
   });
 
-  it('leave out elections on request, and single ones', async () => {
+  it('omit leadership transfers and single elections', async () => {
     const moves = Array.from({ length: 9 }, (_, index) => {
       const [from, to] = index % 2 === 0 ? [A, B] : [B, A];
       return [
@@ -213,7 +213,7 @@ describe('findings', () => {
     expect((await read(leads(0, 2, A, A), changes(60, 3, A, A, B))).verdict).toBe('ok');
   });
 
-  it('name the member at whose address another cluster answers', async () => {
+  it('name the member at whose address a different cluster responds', async () => {
     const ignored = line(9, 'request sent was ignored by remote peer due to cluster ID mismatch', {
       'local-member-id': A,
       'remote-peer-id': B,
@@ -228,7 +228,7 @@ describe('findings', () => {
     const { findings } = await read(members, added, leads(1, 2, A, A), ignored);
     expect(findings.map(({ code, subject }) => [code, subject])).toEqual([['other-cluster', 'm 2']]);
     expect(findings[0]?.steps?.at(-1)?.commands).toEqual(["etcd-warden member replace 'm 2' --yes"]);
-    // It was mended since.
+    // The problem has since been fixed.
     expect((await read(members, added, leads(1, 2, A, A), ignored, line(9.5, 'peer became active', { 'peer-id': B }))).findings).toEqual(
       [],
     );
@@ -256,14 +256,14 @@ describe('findings', () => {
     expect(undecided.findings.map(({ subject, steps }) => [subject, steps])).toEqual([[`${A} or ${B}`, undefined]]);
   });
 
-  it('count a start that fails again and again once', async () => {
+  it('report a repeatedly failing start once', async () => {
     const starts = Array.from({ length: 5 }, (_, index) => [
       line(index * 10, 'starting an etcd server', { 'etcd-version': '3.6.16', name: 'm1' }),
       line(index * 10 + 1, 'discovery failed', { error: 'listen tcp 10.0.0.1:2380: bind: address already in use' }),
     ]);
     const { findings } = await read(...starts.flat());
     expect(findings).toMatchObject([
-      { code: 'start-failed', subject: 'm1', measured: expect.stringMatching(/^etcd ended 5 times, .* address already in use$/) },
+      { code: 'start-failed', subject: 'm1', measured: expect.stringMatching(/^etcd exited 5 times, .* address already in use$/) },
     ]);
   });
 });

@@ -1,4 +1,4 @@
-/** Turns what a log tells into findings, with the commands that mend the cause. */
+/** Turns the events in a log into findings, with the commands that fix the cause. */
 import { formatDurationShort } from '../../config/units.ts';
 import { quote } from '../../quote.ts';
 import type { Step } from '../../step.ts';
@@ -9,23 +9,23 @@ import type { History } from './history.ts';
 import type { Names } from './names.ts';
 import { reasonOf } from './words.ts';
 
-/** As the alert etcdHighNumberOfLeaderChanges of etcd's own rules. */
+/** Matches the etcdHighNumberOfLeaderChanges alert in etcd's own rules. */
 const MANY = { elections: 4, withinMs: 15 * 60_000 };
-/** A stranger calls several times a second. Older calls have ended. */
+/** A foreign member sends several requests a second, so a problem whose last request is older than this is over. */
 const STILL_MS = 10_000;
 /** etcd compares the clocks every 30 s. */
 const CLOCK_MS = 60_000;
-/** These are not mended by new data. */
+/** Replacing the member's data does not fix these faults. */
 const KEEPS_DATA: readonly FaultCode[] = ['disk-full', 'start-failed'];
 
-/** A note of commands that know neither a configuration file nor an endpoint. */
+/** A note for commands that have neither a configuration file nor an endpoint. */
 export const UNREACHED = 'without a configuration file, add --endpoints with a healthy member';
 
 export interface Told {
   readonly members: readonly History[];
   readonly names: Names;
   readonly elections: ElectionSummary;
-  /** When the log ends. */
+  /** The time of the last log line. */
   readonly endMs: number | undefined;
 }
 
@@ -48,7 +48,7 @@ function faultFinding(member: History, names: Names): Finding[] {
     {
       code: fault.code,
       subject,
-      measured: `etcd ended${again === '' ? '' : ` ${again}`}: ${shorten(fault.text)}`,
+      measured: `etcd exited${again === '' ? '' : ` ${again}`}: ${shorten(fault.text)}`,
       steps: KEEPS_DATA.includes(fault.code) ? [] : replaceSteps(member, names, fault.code === 'member-was-removed'),
     },
   ];
@@ -65,13 +65,13 @@ function replaceSteps(member: Pick<History, 'id' | 'name' | 'dataDir' | 'walDir'
   ].filter((flag) => flag !== false);
   return [
     {
-      title: 'see what is wrong and what would be done',
+      title: 'show what is wrong and what would be done',
       commands: [[...command, '--dry-run'].join(' ')],
       notes: [UNREACHED],
     },
     {
       title: 'replace the member',
-      where: folders.length === 0 ? undefined : name || 'the machine of the member',
+      where: folders.length === 0 ? undefined : name || 'the host of the member',
       commands: [[...command, '--yes', ...folders].join(' ')],
       notes: [UNREACHED],
     },
@@ -83,20 +83,20 @@ function otherClusters({ members, names, endMs }: Told): Finding[] {
   for (const member of members) {
     for (const [theirs, { times, lastMs, peers, callers }] of member.strangers) {
       if (lastMs !== undefined && endMs !== undefined && endMs - lastMs > STILL_MS) continue;
-      const calls = `${times} calls between cluster ${member.cluster || 'of this member'} and cluster ${theirs} were refused`;
+      const calls = `${times} requests between cluster ${member.cluster || 'of this member'} and cluster ${theirs} were rejected`;
       for (const finding of strays(member, [...peers], { members, names }, theirs, calls, callers)) {
         const key = `${finding.code} ${finding.subject}`;
         if (!found.has(key)) found.set(key, finding);
       }
     }
   }
-  // The same stray is not a harmless caller as well.
+  // A member that is known to be in the wrong cluster is not also reported as a harmless caller.
   const findings = [...found.values()];
   const certain = findings.filter(({ code }) => code === 'other-cluster');
   return certain.length > 0 ? certain : findings;
 }
 
-/** Which side is wrong: the one that meets no member of its own cluster. */
+/** Decides which side is wrong: the one that has no contact with any member of its own cluster. */
 function strays(
   member: History,
   peers: readonly string[],
@@ -114,16 +114,16 @@ function strays(
   }
   return peers.map((id) => {
     const label = names.label(id);
-    const measured = `at the address of ${label}, a member of cluster ${theirs} answers: ${calls}`;
+    const measured = `a member of cluster ${theirs} responds at the address of ${label}: ${calls}`;
     const log = members.find(({ name }) => name !== '' && name === names.nameOf(id));
     const steps = replaceSteps(log ?? { id, name: '', dataDir: '', walDir: '' }, names, false);
     if (leadership !== 'none') return { code: 'other-cluster', subject: label, measured, steps };
-    // Two members without a majority: each could be the wrong one.
+    // Neither of the two members has a majority, so either could be the wrong one.
     return { code: 'other-cluster', subject: `${own} or ${label}`, measured, remedy: undecided(own, label) };
   });
 }
 
-/** Members call only addresses in the member list of their cluster. So they take this one for a member of theirs. */
+/** Members connect only to addresses in their cluster's member list, so the callers consider this member one of theirs. */
 function called(
   member: History,
   { names, theirs, calls, callers }: { names: Names; theirs: string; calls: string; callers: ReadonlySet<string> },
@@ -136,22 +136,22 @@ function called(
   const expected = `${who} of cluster ${theirs} ${callers.size === 1 ? 'expects' : 'expect'} ${own} in their cluster`;
   const state =
     company === 'unknown'
-      ? 'belongs to another one'
+      ? 'belongs to a different cluster'
       : leadership === 'leader'
         ? 'is a cluster of its own'
-        : 'meets no member of its own cluster';
+        : 'has no contact with any member of its own cluster';
   const measured = `this is the log of ${own}, which ${state}, while ${expected}: ${calls}`;
-  // One caller can be the wrong one itself.
+  // A single caller may itself be the wrong member.
   if (callers.size !== 1) return [{ code: 'other-cluster', subject: own, measured, steps: replaceSteps(member, names, false) }];
   const [caller = ''] = callers;
   return [{ code: 'other-cluster', subject: `${own} or ${names.label(caller)}`, measured, remedy: undecided(own, names.label(caller)) }];
 }
 
 function undecided(one: string, other: string): string {
-  return `Find out whether ${one} or ${other} has the right data (\`etcd-warden status --endpoints ADDRESS\`), and replace the other one: docs/replace.md.`;
+  return `Find out whether ${one} or ${other} has the correct data (\`etcd-warden status --endpoints ADDRESS\`), and replace the other one: docs/replace.md.`;
 }
 
-/** One log cannot tell why there was no leader. */
+/** A single log cannot show why there was no leader. */
 function leaderless({ members, names, endMs = 0 }: Told): Finding[] {
   return members.flatMap((member) => {
     const period = member.leaderless;
@@ -165,9 +165,9 @@ function leaderless({ members, names, endMs = 0 }: Told): Finding[] {
       {
         code: 'leader-missing',
         subject: own,
-        measured: `${own} had no leader from ${isoSecond(period.sinceMs)} until the log ends, ${formatDurationShort(period.untilMs - period.sinceMs)} later${period.from === '' ? '' : `; before, ${names.label(period.from)} led`}`,
+        measured: `${own} had no leader from ${isoSecond(period.sinceMs)} until the end of the log, ${formatDurationShort(period.untilMs - period.sinceMs)} later${period.from === '' ? '' : `; the previous leader was ${names.label(period.from)}`}`,
         evidence: silentPeers(member, names),
-        remedy: `Read ${logs} from that time on. They tell whether these members stopped, stood still, or have a leader that ${own} does not reach.`,
+        remedy: `Read ${logs} from that time on. They show whether these members stopped, were paused, or have a leader that ${own} cannot reach.`,
       },
     ];
   });
@@ -178,8 +178,8 @@ function silentPeers({ unreachable }: History, names: Names): string[] {
     [...unreachable].flatMap(([id, why]) => (why === wanted ? [names.label(id)] : [])).join(' and ');
   const [ended, silent] = [those('ended'), those('silent')];
   return [
-    ...(ended === '' ? [] : [`the connections to ${ended} were closed or refused: no etcd runs there, or it was restarted`]),
-    ...(silent === '' ? [] : [`${silent} did not answer: frozen, or cut off by the network`]),
+    ...(ended === '' ? [] : [`the connections to ${ended} were closed or refused: etcd is not running there, or it was restarted`]),
+    ...(silent === '' ? [] : [`${silent} did not respond: hung, or cut off by a network partition`]),
   ];
 }
 
@@ -189,8 +189,8 @@ function slowDisks({ members, elections: { kept }, names }: Told): Finding[] {
     const elections = kept.filter((election) => election.seenBy === id && election.signs.syncMs !== undefined && !isPlanned(election));
     if (elections.length === 0) return [];
     const own = labelOf(member, names);
-    const syncs = slowSyncs === 1 ? 'a sync' : `${slowSyncs} syncs`;
-    const measured = `${syncs} of the WAL of ${own} took over a second, the longest ${formatDurationShort(longestSyncMs)}, and ${count(elections.length, 'election')} followed within seconds`;
+    const syncs = slowSyncs === 1 ? 'a WAL sync' : `${slowSyncs} WAL syncs`;
+    const measured = `${syncs} on ${own} took over a second, the longest ${formatDurationShort(longestSyncMs)}, and ${count(elections.length, 'election')} followed within seconds`;
     return [{ code: 'slow-disk', subject: own, measured }];
   });
 }
@@ -240,7 +240,7 @@ function leaderChanges({ elections: { kept, losses }, members, names }: Told): F
   ];
 }
 
-/** The most elections in a row within the limit. */
+/** Returns the longest run of elections within the time window. */
 function busiest(elections: readonly Election[]): readonly Election[] {
   const timed = elections.filter(({ timeMs }) => timeMs !== undefined);
   let [from, best] = [0, { from: 0, to: 0 }];
@@ -251,24 +251,27 @@ function busiest(elections: readonly Election[]): readonly Election[] {
   return timed.slice(best.from, best.to);
 }
 
-/** etcd writes `likely from slow disk` for every late heartbeat, whatever its cause. */
+/** etcd logs `likely from slow disk` for every late heartbeat, whatever its cause. */
 export function diskClaim(members: readonly History[]): string | undefined {
   const blamed = members.reduce((sum, member) => sum + member.blamedDisk, 0);
   const slow = members.reduce((sum, member) => sum + member.slowSyncs, 0);
   const longest = formatDurationShort(Math.max(0, ...members.map(({ longestSyncMs }) => longestSyncMs)));
   if (blamed === 0 && slow === 0) return undefined;
-  if (blamed === 0) return `${count(slow, 'sync')} of the WAL took over a second (longest: ${longest}): the disk is slow at times`;
+  if (blamed === 0) return `${count(slow, 'WAL sync')} took over a second (longest: ${longest}): the disk is slow at times`;
   const claim = `etcd blamed a slow disk for ${blamed === 1 ? 'a late heartbeat' : `${blamed} late heartbeats`}`;
   return slow === 0
-    ? `${claim}, but logged no sync of the WAL above a second: the log does not prove a slow disk`
-    : `${claim}, and ${count(slow, 'sync')} of the WAL took over a second (longest: ${longest}): the disk is slow at times`;
+    ? `${claim}, but logged no WAL sync that took over a second: the log does not prove a slow disk`
+    : `${claim}, and ${count(slow, 'WAL sync')} took over a second (longest: ${longest}): the disk is slow at times`;
 }
 
 export function labelOf({ name, id }: Pick<History, 'name' | 'id'>, names: Names): string {
   return names.nameOf(id) || name || id || 'an unnamed member';
 }
 
-/** etcd's own words. They can quote names and paths, which can turn the direction of a terminal's line. */
+/**
+ * Shortens a message from etcd. It can quote names and paths, so control characters that change the text direction in a
+ * terminal are removed.
+ */
 function shorten(text: string): string {
   const visible = text.replaceAll(/[\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g, '');
   return visible.length > 300 ? `${visible.slice(0, 300)}…` : visible;

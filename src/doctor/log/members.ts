@@ -1,7 +1,7 @@
 /**
- * Gives each event to the member whose log it is. A file can hold the logs of several members, one after the other or mixed.
- * raft's lines name their member, and so do many others. The rest belongs to the member that logged before, as long as the
- * lines of several members are not mixed.
+ * Assigns each event to the member that logged it. A file can contain the logs of several members, concatenated or
+ * interleaved. raft's lines name their member, and so do many others. Any other line belongs to the member that logged
+ * last, as long as the logs are not interleaved.
  */
 import type { Elections } from './elections.ts';
 import type { Entry } from '../../etcd/log/entry.ts';
@@ -9,16 +9,16 @@ import type { LogEvent } from '../../etcd/log/events.ts';
 import { History } from './history.ts';
 import type { Names } from './names.ts';
 
-/** More are no cluster, but a strange file. */
+/** A file with more members is not the log of a real cluster. */
 const MOST = 200;
 
 /** A stream of lines: the whole file, or what one host or pod logged. */
 interface Stream {
   history: History;
-  /** Members that logged here since their last start. */
+  /** The members that have logged to this stream since the last process start. */
   readonly seen: Set<History>;
   mixed: boolean;
-  /** The process has told its name, but not yet its id. */
+  /** Whether the process has logged its name, but not yet its ID. */
   starting: boolean;
 }
 
@@ -28,7 +28,7 @@ export class Members {
   readonly #byId = new Map<string, History>();
   readonly #all = new Set<History>();
   readonly #streams = new Map<string, Stream>();
-  /** Lines that belong to one of several members. */
+  /** The number of lines that could belong to any of several members. */
   unassigned = 0;
 
   constructor(elections: Elections, names: Names) {
@@ -36,7 +36,7 @@ export class Members {
     this.#names = names;
   }
 
-  /** Those that logged something of interest. */
+  /** Returns the members that logged something relevant. */
   list(): readonly History[] {
     const all = [...this.#all];
     const identified = new Set(all.filter(({ id }) => id !== '').map(({ id }) => this.#names.nameOf(id)));
@@ -90,7 +90,7 @@ export class Members {
     return history;
   }
 
-  /** The new process can be that of another member, whose log follows in the same file. */
+  /** The new process may belong to a different member, whose log follows in the same file. */
   #start(stream: Stream): void {
     const { history } = stream;
     stream.seen.clear();
@@ -100,7 +100,7 @@ export class Members {
     stream.seen.add(stream.history);
   }
 
-  /** A process that failed before it knew its id is found again by its name. */
+  /** A process that failed before it knew its ID is matched by its name. */
   #rename(stream: Stream, name: string): void {
     const known = [...this.#all].find((history) => history !== stream.history && history.name === name);
     if (known === undefined || stream.history.id !== '') stream.history.name = name;
@@ -115,11 +115,11 @@ export class Members {
       this.#byId.set(id, history);
     } else if (history.id === '') this.#become(stream, known!);
     else {
-      // A line of another member, without a start before it.
+      // The line is from a different member, with no process start before it.
       const other = known ?? this.#history();
       if (known === undefined && this.#byId.size < MOST) this.#byId.set(id, other);
       other.id = id;
-      // The member was replaced: it has its old name and a new id.
+      // The member was replaced: it has its old name and a new ID.
       if (stream.starting && !stream.mixed) {
         other.continueWith(history);
       }

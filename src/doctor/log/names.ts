@@ -1,6 +1,6 @@
-/** Members by their hex ids. Logs tell names only when a member starts or joins, so they are looked up at the end. */
+/** Maps hex member IDs to names. Logs show names only when a member starts or joins, so names are resolved at the end. */
 
-/** More are no cluster, but a strange file. */
+/** A file with more members is not the log of a real cluster. */
 const MOST = 1000;
 
 export class Names {
@@ -22,7 +22,7 @@ export class Names {
     }
   }
 
-  /** Undefined if the log does not tell it. */
+  /** Returns undefined if the log does not show the name. */
   nameOf(id: string): string | undefined {
     return (
       this.#names.get(id) ??
@@ -33,7 +33,7 @@ export class Names {
     );
   }
 
-  /** For people: the name, else the id. */
+  /** Returns the display name: the member name, or else the ID. */
   label(id: string): string {
     return this.nameOf(id) ?? id;
   }

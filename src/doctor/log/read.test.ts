@@ -29,7 +29,7 @@ function timeline({ elections, names }: LogReport): string[] {
 }
 
 describe('elections', () => {
-  it('explains those of each release, in each format', async () => {
+  it('explains the elections of each release, in each log format', async () => {
     expect(timeline(await read(sample('elections-3.6')))).toEqual([
       '3 m1 m3 silent',
       '4 m3 m1 handed-over',
@@ -55,7 +55,7 @@ describe('elections', () => {
       '6 m1 m3 ended',
     ]);
     const [m2, m3] = ['ec0b271dcf405998', 'f74a8684eed458fe'];
-    // The text of 3.4 names only the member that writes it.
+    // The text format of 3.4 names only the member that writes the log.
     expect(timeline(await read(sample('elections-3.4')))).toEqual([
       `3 m1 ${m2} standstill`,
       `4 ${m2} ${m3} unclear`,
@@ -64,9 +64,9 @@ describe('elections', () => {
     ]);
   });
 
-  it('tells how long there was no leader, from the last sign of the old one', async () => {
+  it('reports how long there was no leader, from the last sign of the old leader', async () => {
     const { elections } = await read(sample('elections-3.6'));
-    // Paused: the election timeout of 1 s passed. Handed over: at once. Killed: 1.2 s after its connections closed.
+    // Paused: the election timeout of 1 s expired. Transferred: immediately. Killed: 1.2 s after its connections closed.
     expect(elections.kept.map(({ leaderlessMs }) => Math.round(leaderlessMs! / 100))).toEqual([10, 0, 12, 0]);
     expect(elections.longest[0]?.term).toBe(5);
     expect(elections.losses).toEqual([
@@ -78,7 +78,7 @@ describe('elections', () => {
   it("does not repeat etcd's claim of a slow disk", async () => {
     const { elections, names } = await read(sample('elections-3.5'));
     expect(reasonOf(elections.kept[0]!, names)).toBe(
-      'm2 stood still, heartbeats were 3.8s late: paused, no CPU or a slow disk, but no slow sync was logged',
+      'm2 stalled, heartbeats were 3.8s late: paused, starved of CPU or a slow disk, but no slow sync was logged',
     );
   });
 
@@ -88,7 +88,7 @@ describe('elections', () => {
   });
 });
 
-describe('errors that end etcd', () => {
+describe('fatal errors', () => {
   const commands = ({ findings }: LogReport) =>
     findings.flatMap(({ code, steps = [] }) => [code, ...steps.flatMap((step) => step.commands)]);
 
@@ -110,13 +110,13 @@ describe('errors that end etcd', () => {
     }
   });
 
-  it('says nothing of an error after which the member worked again', async () => {
+  it('does not report an error from which the member recovered', async () => {
     const { findings, verdict } = await read(sample('snapshot-missing-3.5') + sample('elections-3.5'));
     expect([findings, verdict]).toEqual([[], 'ok']);
   });
 });
 
-/** As Python writes JSON: with a blank after each colon and comma. */
+/** Serializes JSON as Python does, with a space after each colon and comma. */
 function dumps(value: unknown): string {
   if (typeof value !== 'object' || value === null) return JSON.stringify(value);
   if (Array.isArray(value)) return `[${value.map(dumps).join(', ')}]`;
@@ -128,7 +128,7 @@ function sorted(fields: Record<string, unknown>): Record<string, unknown> {
   return Object.fromEntries(Object.entries(fields).toSorted(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-describe('what carries the lines', () => {
+describe('log wrappers and encodings', () => {
   const plain = sample('elections-3.6');
   const lines = plain.trimEnd().split('\n');
   const each = (change: (line: string) => string): string => lines.map((line) => `${change(line)}\n`).join('');
@@ -154,7 +154,7 @@ describe('what carries the lines', () => {
     expect(timeline(await read(carried[name]!))).toEqual(timeline(await read(plain)));
   });
 
-  it('reads what etcd 3.4 gives to the journal, with the time of the journal', async () => {
+  it('reads what etcd 3.4 sends to the journal, with the journal timestamps', async () => {
     const text = sample('elections-3.4').replaceAll(/^\d{4}-\d\d-(\d\d) (\S{8})\S* \w \| [\w/]+: /gm, 'Dec $1 $2 cp1 etcd[812]: ');
     const { elections, startMs } = await read(text.replaceAll(/^raft/gm, 'Dec 21 05:41:47 cp1 etcd[812]: raft'));
     expect([elections.count, new Date(startMs!).toISOString()]).toEqual([4, '2026-12-21T05:41:46.000Z']);
@@ -162,37 +162,34 @@ describe('what carries the lines', () => {
 });
 
 describe('bad input', () => {
-  it('reads a log that was cut at both ends', async () => {
+  it('reads a log that was truncated at both ends', async () => {
     const text = sample('elections-3.6');
     expect((await read(text.slice(40_00, -100))).elections.count).toBe(4);
     const { elections, gaps } = await read(gzipSync(text).subarray(0, -500));
     expect(elections.count).toBeGreaterThan(0);
-    expect(gaps).toEqual(['the gzip file ends too early, so the rest of the log is unknown']);
+    expect(gaps).toEqual(['the gzip file is truncated, so the rest of the log is unknown']);
   });
 
-  it('bounds the memory for a line without an end', async () => {
+  it('bounds memory use for an overlong line', async () => {
     const { elections } = await read(`${'x'.repeat(5_000_000)}\n${sample('elections-3.6')}`, 100_000);
     expect(elections.count).toBe(4);
   });
 
   it.each([
     ['', 'an empty file'],
-    [
-      'I1221 05:39:20.123456       1 controller.go:12] started\n',
-      'the log of a component of Kubernetes, such as kube-apiserver or kubelet',
-    ],
-    ['{"level":30,"time":1,"msg":"started"}\n', 'the log of another program, perhaps of etcd-warden itself'],
-    ['{"level":"info","ts":"2026-12-21T05:39:20Z","caller":"app/main.go:1","msg":"started"}\n', 'the log of another program, in JSON'],
-    ['apiVersion: v1\nkind: Pod\n', 'a manifest of Kubernetes'],
-    ['hello\n', 'text without lines of etcd'],
+    ['I1221 05:39:20.123456       1 controller.go:12] started\n', 'the log of a Kubernetes component, such as kube-apiserver or kubelet'],
+    ['{"level":30,"time":1,"msg":"started"}\n', 'the log of a different application, perhaps etcd-warden itself'],
+    ['{"level":"info","ts":"2026-12-21T05:39:20Z","caller":"app/main.go:1","msg":"started"}\n', 'the JSON log of a different application'],
+    ['apiVersion: v1\nkind: Pod\n', 'a Kubernetes manifest'],
+    ['hello\n', 'text without etcd log lines'],
     ['PK\u0003\u0004abc', 'a zip file'],
   ])('refuses %j', async (text, name) => {
-    await expect(read(text)).rejects.toThrow(`this is no log of etcd, but ${name}`);
+    await expect(read(text)).rejects.toThrow(`this is not an etcd log, but ${name}`);
   });
 
-  it('refuses a database and a WAL, and says what they are', async () => {
+  it('refuses a database and a WAL, and identifies them', async () => {
     const data = join(SAMPLES, '../release-0.1.0/etcd/member');
-    await expect(read(readFileSync(join(data, 'snap/db')))).rejects.toThrow('a database of etcd');
-    await expect(read(readFileSync(join(data, 'wal/0000000000000000-0000000000000000.wal')))).rejects.toThrow('a WAL file of etcd');
+    await expect(read(readFileSync(join(data, 'snap/db')))).rejects.toThrow('an etcd database');
+    await expect(read(readFileSync(join(data, 'wal/0000000000000000-0000000000000000.wal')))).rejects.toThrow('an etcd WAL file');
   });
 });

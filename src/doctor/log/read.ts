@@ -1,4 +1,4 @@
-/** Reads a log of etcd: its elections, and errors that end etcd. */
+/** Reads an etcd log for leader elections and fatal errors. */
 import type { Readable } from 'node:stream';
 import { interruption } from '../../etcd/call-errors.ts';
 import { usageError } from '../../errors.ts';
@@ -18,9 +18,9 @@ import { LineScanner } from './scan.ts';
 export interface LogReport {
   readonly verdict: Verdict;
   readonly findings: readonly Finding[];
-  /** What the log cannot tell, and why. */
+  /** What cannot be determined from the log, and why. */
   readonly gaps: readonly string[];
-  /** Whose logs it holds. */
+  /** The members whose logs the file contains. */
   readonly members: readonly History[];
   readonly names: Names;
   readonly elections: ElectionSummary;
@@ -32,15 +32,18 @@ export interface LogReport {
 export interface LogContext {
   readonly signal: AbortSignal;
   readonly now: () => Date;
-  /** Gets the number of bytes so far, at most once for each piece. */
+  /** Receives the number of bytes read so far, at most once per chunk. */
   readonly onBytes?: (bytes: number) => void;
 }
 
-/** Text without any line of etcd. A log of several programs can have more, but then `grep etcd` helps. */
+/**
+ * Reading stops after this much text without an etcd line. A log shared by several services can have more, in which
+ * case `grep etcd` helps.
+ */
 const PATIENCE_BYTES = 32 * 1024 * 1024;
 const SAMPLE_BYTES = 64 * 1024;
 
-/** @throws WardenError `usage` if it is no log of etcd */
+/** @throws WardenError `usage` if the input is not an etcd log */
 export async function readLog(input: Readable, { signal, now, onBytes }: LogContext): Promise<LogReport> {
   const nowMs = now().getTime();
   const names = new Names();
@@ -57,7 +60,7 @@ export async function readLog(input: Readable, { signal, now, onBytes }: LogCont
     const entry = parseEntry(line, nowMs);
     if (entry === undefined) return;
     const event = eventOf(entry);
-    // The last words of a process have no time.
+    // The last output of a crashing process has no timestamp.
     if (event !== undefined) members.take(event, { origin: entry.origin, timeMs: entry.timeMs ?? endMs });
     if (event !== undefined || startMs === undefined) see(entry);
     known ||= entry.etcd;
@@ -78,10 +81,10 @@ export async function readLog(input: Readable, { signal, now, onBytes }: LogCont
   if (last !== undefined) see(last);
   if (!known) {
     const { name, hint } = textFormat(sample);
-    throw usageError(`this is no log of etcd, but ${name}`, hint);
+    throw usageError(`this is not an etcd log, but ${name}`, hint);
   }
   const told = { members: members.list(), names, elections: elections.summary(), endMs };
-  // The addresses of members tell names more surely than the order of lines.
+  // Member addresses identify names more reliably than the order of lines does.
   for (const { id, name } of told.members) if (names.nameOf(id) === undefined) names.learn(id, name);
   const { verdict, findings, gaps } = reportOf('leadership', {
     measured: '',
@@ -96,7 +99,7 @@ function gapsOf(members: Members, damage: string | undefined): string[] {
   if (damage !== undefined) gaps.push(`${damage}, so the rest of the log is unknown`);
   if (members.unassigned > 0)
     gaps.push(
-      `the file mixes the logs of several members, and ${members.unassigned} lines do not name theirs: read the members' logs one by one`,
+      `the file mixes the logs of several members, and ${members.unassigned} lines do not name their member: read each member's log separately`,
     );
   return gaps;
 }

@@ -1,14 +1,14 @@
 /**
- * Finds the lines of a log that can matter, as fast as a disk reads. Nearly all lines of a large log report slow requests
- * and refused connections, so these are skipped before anything is parsed.
+ * Finds the relevant lines of a log at disk speed. Nearly all lines of a large log report slow requests and rejected
+ * connections, so those are skipped before anything is parsed.
  */
 
-/** A longer line is cut. etcd's longest lines have a stack or a request at their end. */
+/** Longer lines are truncated. etcd's longest lines end with a stack trace or a request. */
 const LONGEST_LINE = 64 * 1024;
-/** Lines of a new file that are always reported: they show its format, its carrier and its first time. */
+/** The first lines of a file are always reported, because they show its format, its wrapper and its first timestamp. */
 const FIRST_LINES = 50;
 
-/** Messages without a value for elections, by their first character. */
+/** Prefixes of messages that are irrelevant to elections, indexed by their first character. */
 const DULL: ReadonlyMap<number, readonly string[]> = byFirst([
   'trace[',
   'rejected connection',
@@ -42,10 +42,10 @@ const DULL: ReadonlyMap<number, readonly string[]> = byFirst([
   'etcdserver: saved snapshot',
   'etcdserver: compacted raft log',
 ]);
-/** After the id of a member. */
+/** Prefixes of irrelevant raft messages, which follow the member ID. */
 const VOTES = ['received Msg', 'has received ', 'became ', 'switched to ', '[term: '];
 const SLOW = 'apply request took too long';
-/** Between the message and the duration, which follows it: quotes, blanks, backslashes and the name of the field. */
+/** The maximum distance between the message and the duration after it: quotes, spaces, backslashes and the field name. */
 const SLOW_GAP = 24;
 const SLOW_TEXT_END = 'ms) to execute';
 
@@ -64,7 +64,7 @@ export class LineScanner {
   #lines = 0;
   #last = '';
 
-  /** @param take gets each line that can matter */
+  /** @param take receives each line that may be relevant */
   constructor(take: (line: string) => void) {
     this.#take = take;
   }
@@ -94,7 +94,7 @@ export class LineScanner {
     this.#keep(piece.slice(end + 1));
   }
 
-  /** Reports a last line without a line break. */
+  /** Reports a final line that has no line break. */
   end(): void {
     if (this.#rest !== '') this.#finish();
   }
@@ -112,7 +112,7 @@ export class LineScanner {
     this.#scan(`${line}\n`, 0, line.length + 1);
   }
 
-  /** Every `indexOf` continues where the last one ended, so that the text is passed once for each marker. */
+  /** Every `indexOf` resumes where the previous one stopped, so the text is scanned once per marker. */
   #scan(text: string, from: number, to: number): void {
     let field = -1;
     let bar = -1;
@@ -131,7 +131,7 @@ export class LineScanner {
       last = start;
       start = end + 1;
     }
-    // A copy: a slice would keep the whole piece in memory.
+    // Copy the line, because a slice would keep the whole chunk in memory.
     if (from < to) this.#last = Buffer.from(text.slice(last, Math.min(to - 1, last + LONGEST_LINE)), 'latin1').toString('latin1');
   }
 }
@@ -141,7 +141,7 @@ function positionOf(text: string, marker: string, from: number): number {
   return position === -1 ? Infinity : position;
 }
 
-/** @param at position of `msg` in `"msg":"` or, inside of another JSON string, `\"msg\":\"`. A blank can follow the colon. */
+/** @param at the position of `msg` in `"msg":"` or, inside another JSON string, `\"msg\":\"`. A space can follow the colon. */
 function isDullField(text: string, at: number): boolean {
   const escaped = text.charCodeAt(at + 3) === BACKSLASH;
   if (!escaped && text.charCodeAt(at + 3) !== QUOTE) return false;
@@ -152,7 +152,7 @@ function isDullField(text: string, at: number): boolean {
   return took !== -1 && isShort(text, message + SLOW.length + took);
 }
 
-/** @param bar position of the ` | ` of capnslog */
+/** @param bar the position of capnslog's ` | ` separator */
 function isDullText(text: string, start: number, bar: number, end: number): boolean {
   // `raft2026/12/21 05:41:47 INFO: ` always has the same length.
   if (text.startsWith('raft2', start)) return isDull(text, start + 30);
@@ -164,18 +164,18 @@ function isDullText(text: string, start: number, bar: number, end: number): bool
 function isDull(text: string, at: number): boolean {
   const beginnings = DULL.get(text.charCodeAt(at));
   if (beginnings !== undefined) for (const beginning of beginnings) if (text.startsWith(beginning, at)) return true;
-  // Lines of raft begin with the id of the member.
+  // raft's lines start with the member ID.
   for (const space of [at + 16, at + 15]) if (text.charCodeAt(space) === SPACE) return isDullVote(text, space + 1);
   return false;
 }
 
-/** Most lines of an election report single votes. */
+/** Most lines of an election report individual votes. */
 function isDullVote(text: string, at: number): boolean {
   if (text.startsWith('[logterm: ', at)) return text.startsWith('] sent Msg', text.indexOf(']', at));
   return VOTES.some((beginning) => text.startsWith(beginning, at));
 }
 
-/** A duration of Go below a second, such as `123.4ms`: an unusual delay, but no standstill. */
+/** Whether a Go duration is below a second, such as `123.4ms`. That is an unusual delay, but not a stall. */
 function isShort(text: string, at: number): boolean {
   for (let index = at; index < at + 20; index += 1) {
     const code = text.charCodeAt(index);

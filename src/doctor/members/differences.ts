@@ -1,4 +1,4 @@
-/** Differences between members that should be alike. Pure. */
+/** Detects differences between members that should be consistent. Pure. */
 import { formatBytes } from '../../config/units.ts';
 import { hex } from '../../etcd/ids.ts';
 import { labelOf } from '../../etcd/view.ts';
@@ -43,37 +43,34 @@ export function quotas({ view, figures }: Sight): Condition[] {
       finding: {
         code: 'quotas-differ',
         measured: groups.map(([bytes, members]) => `${members.map(({ name }) => name).join(', ')}: ${text(bytes)}`).join('; '),
-        remedy: `Set --quota-backend-bytes=${largest} (${formatBytes(largest)}) on all members, if their disks have room for it.`,
+        remedy: `Set --quota-backend-bytes=${largest} (${formatBytes(largest)}) on all members, if their disks have enough space for it.`,
       },
       settings: [{ flag: 'quota-backend-bytes', value: String(largest) }],
     },
   ];
 }
 
-/**
- * From here on the member refuses writes with "too many requests" (maxGapBetweenApplyAndCommitIndex
- * of etcdserver).
- */
+/** Beyond this lag, the member rejects writes with "too many requests" (maxGapBetweenApplyAndCommitIndex in etcdserver). */
 const LAG = 5_000n;
 
 export function lags({ view }: Sight): Condition[] {
-  // Some members are asked only after the deadline of one that is silent. The others went on
-  // meanwhile, so only the member's own log counts.
+  // Some members are queried only after an unreachable member has timed out. The others have moved on in the meantime,
+  // so only the member's own log is comparable.
   const isSlow = view.members.some(({ error }) => error !== undefined);
   return view.members.flatMap((member): Condition[] => {
     const { learner, id, status } = member;
     const lag = isSlow && status !== undefined ? status.raftIndex - status.raftAppliedIndex : member.lag;
     if (lag === undefined || lag <= LAG || learner) return [];
     const name = labelOf(member);
-    const measured = `${name} has applied ${lag} raft entries fewer than ${isSlow ? 'it has received' : 'the furthest member has received'}`;
+    const measured = `${name} has applied ${lag} fewer raft entries than ${isSlow ? 'it has received' : 'the most advanced member has received'}`;
     return [{ key: `lag ${hex(id)}`, normalMs: RESTART_MS, finding: { code: 'member-behind', subject: name, measured } }];
   });
 }
 
 /**
- * etcd warns when two members are more than one second apart. The figures prove a difference only
- * to a second, so clocks that seem two seconds apart differ by more than one. A clock is compared
- * with those of the other members, and with ours only if they agree.
+ * etcd warns when two members' clocks are more than one second apart. The samples have a resolution of one second, so
+ * clocks that appear two seconds apart differ by more than one. A clock is compared with those of the other members,
+ * and with the local clock only if they agree.
  */
 const SKEW_MS = 2_000;
 
@@ -84,8 +81,8 @@ export function clocks({ view, figures }: Sight): Condition[] {
   });
   const [first] = known;
   if (first === undefined) return [];
-  if (known.length === 1) return Math.abs(first.aheadMs) < SKEW_MS ? [] : [skew(first.name, first.aheadMs, 'that of this machine')];
-  // The majority is right. Of two clocks, it is the one that is nearer to ours.
+  if (known.length === 1) return Math.abs(first.aheadMs) < SKEW_MS ? [] : [skew(first.name, first.aheadMs, 'that of this host')];
+  // The majority is taken to be correct. With two members, it is the clock closer to the local one.
   const usual =
     known.length > 2
       ? known.map(({ aheadMs }) => aheadMs).toSorted((a, b) => a - b)[Math.floor(known.length / 2)]!
@@ -93,8 +90,8 @@ export function clocks({ view, figures }: Sight): Condition[] {
   const wrong = known.filter(({ aheadMs }) => Math.abs(aheadMs - usual) >= SKEW_MS);
   const right = `that of ${known.flatMap((one) => (wrong.includes(one) ? [] : [one.name])).join(', ')}`;
   const conditions = wrong.map(({ name, aheadMs }) => skew(name, aheadMs - usual, right));
-  // Our own clock dates the backups.
-  return Math.abs(usual) < SKEW_MS ? conditions : [...conditions, skew('this machine', -usual, right)];
+  // The local clock matters too, because it timestamps the backups.
+  return Math.abs(usual) < SKEW_MS ? conditions : [...conditions, skew('this host', -usual, right)];
 }
 
 function skew(name: string, aheadMs: number, reference: string): Condition {

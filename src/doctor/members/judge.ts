@@ -1,4 +1,4 @@
-/** Judges the members of a cluster by one look at it. Pure. */
+/** Evaluates the members of a cluster from a single probe. Pure. */
 import { labelOf } from '../../etcd/view.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import type { Finding } from '../types.ts';
@@ -6,7 +6,10 @@ import { clocks, lags, quotas, versions } from './differences.ts';
 import { absences, composition, deadEndpoints, strangers } from './presence.ts';
 import type { Condition, Sight } from './types.ts';
 
-/** For `status` and others that have only a view. @param part what else is known */
+/**
+ * For `status` and other callers that have only a view.
+ * @param part any other known facts
+ */
 export function judgeMembers(view: ClusterView, part: Partial<Omit<Sight, 'view'>> = {}): Finding[] {
   return conditionsOf(view, part).flatMap(({ finding, needsTime }) => (needsTime === true ? [] : [finding]));
 }
@@ -19,7 +22,7 @@ export function conditionsOf(view: ClusterView, part: Partial<Omit<Sight, 'view'
     ...part,
   };
   const urgent = [...corruption(sight), ...strangers(sight), ...absences(sight)];
-  // Without a quorum, no member list can be changed and no member keeps up.
+  // Without quorum, the membership cannot be changed and no member keeps up.
   return view.quorum
     ? [...urgent, ...deadEndpoints(sight), ...composition(sight), ...lags(sight), ...versions(sight), ...quotas(sight), ...clocks(sight)]
     : urgent;
@@ -29,6 +32,7 @@ function corruption({ view }: Sight): Condition[] {
   const accused = view.alarms.filter(({ type }) => type === 'CORRUPT').map(({ memberId }) => memberId);
   if (accused.length === 0) return [];
   const names = accused.flatMap((id) => (id === 0n ? [] : [labelOf(view.members.find((one) => one.id === id) ?? { id, name: '' })]));
-  const measured = names.length === 0 ? 'CORRUPT is armed, and names no member' : `CORRUPT is armed for ${names.join(', ')}`;
+  const measured =
+    names.length === 0 ? 'the CORRUPT alarm is active, but names no member' : `the CORRUPT alarm is active for ${names.join(', ')}`;
   return [{ key: 'corrupt', normalMs: 0, finding: { code: 'corrupt-alarm', measured } }];
 }

@@ -1,13 +1,10 @@
-/**
- * Remembers since when conditions last, so that a schedule does not report restarts and upgrades.
- * Pure.
- */
+/** Tracks how long conditions have lasted, so that a scheduled run does not report restarts and upgrades. Pure. */
 import type { Condition } from './types.ts';
 
-/** By the key of the condition: when it was first seen, ms since 1970. */
+/** When each condition was first observed, in ms since the Unix epoch, by condition key. */
 export type Since = Readonly<Record<string, number>>;
 
-/** @param value from an earlier examination, in any shape */
+/** @param value the state of an earlier doctor run, which may have any shape */
 export function readSince(value: unknown): Since {
   return Object.fromEntries(
     Object.entries(Object(value) as Readonly<Record<string, unknown>>).filter((entry): entry is [string, number] =>

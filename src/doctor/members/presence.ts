@@ -1,4 +1,4 @@
-/** Members that are missing, superfluous or foreign. Pure. */
+/** Detects members that are missing, superfluous or foreign. Pure. */
 import { hex } from '../../etcd/ids.ts';
 import { knownQuorum } from '../../etcd/quorum.ts';
 import type { ClusterView, Member, Stray } from '../../etcd/types.ts';
@@ -8,21 +8,21 @@ import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import type { Finding } from '../types.ts';
 import { CHANGE_MS, type Condition, RESTART_MS, type Sight } from './types.ts';
 
-/** Failures of voters. Without a quorum, all others only distract. */
+/** Reports failed voters. Without quorum only that is reported, because other findings would distract. */
 export function absences({ view }: Sight): Condition[] {
   const voters = votersOf(view);
   const missing = voters.filter((member) => !isPresent(member, view));
-  // The gaps of the check name the voters to ask.
+  // If quorum is unknown, the gaps of the check name the voters to query.
   if (!view.quorum) return knownQuorum(view) === undefined ? [] : [noQuorum(view)];
   const spare = voters.length - missing.length - majority(voters.length);
-  const tolerance = spare > 0 ? `${spare} more may fail` : 'no further one may fail';
-  // A majority works, even if it does not answer here.
+  const tolerance = spare > 0 ? `${spare} more may fail` : 'one more failure loses quorum';
+  // A majority is healthy, even if it does not respond to this host.
   const left =
     spare < 0
-      ? `${answeringText(view)} here, but the cluster has a quorum: check the network between this machine and the members`
+      ? `${answeringText(view)} here, but the cluster has quorum: check the network between this host and the members`
       : `${answeringText(view)}, ${majority(voters.length)} are needed: ${tolerance}`;
   const conditions = missing.filter(({ started }) => !started).map((member) => unstarted(member, left, spare));
-  // A member with a stray at its address has a finding of its own.
+  // A member with a foreign etcd at its address has a finding of its own.
   const down = missing.filter((member) => member.started && strayOf(member, view) === undefined);
   if (down.length === 0) return conditions;
   const names = down.map(labelOf).join(', ');
@@ -38,12 +38,12 @@ export function absences({ view }: Sight): Condition[] {
         evidence,
         ...(down.every(({ reachable }) => reachable)
           ? remedyWithNote(
-              `Look into the log of etcd on ${names}, and check its network to the other members.`,
-              'Restart no other member before.',
+              `Check the etcd log on ${names}, and the network connection to the other members.`,
+              'Do not restart any other member until this is fixed.',
             )
           : remedyWithNote(
               `Start etcd on ${names}: it keeps its data.`,
-              'If it runs already, its log tells why it does not answer: `etcd-warden doctor --log FILE`. Replace only a member whose data or machine is lost. Restart no other member before.',
+              'If it is already running, its log shows why it does not respond: `etcd-warden doctor --log FILE`. Replace a member only if its data or host is lost. Do not restart any other member until this is fixed.',
             )),
       },
     },
@@ -70,22 +70,19 @@ function noQuorum(view: ClusterView): Condition {
   };
 }
 
-/** Such as `2 of 3 voters answer`. */
+/** Returns a summary such as `2 of 3 voters respond`. */
 export function answeringText(view: Pick<ClusterView, 'members' | 'quorum' | 'strays'>): string {
   const voters = votersOf(view);
   const unknown = voters.filter((member) => isUnknown(member, view)).length;
   const answering = voters.filter((member) => member.reachable && (!view.quorum || member.error === undefined)).length;
-  const rest = unknown === 0 ? '' : `, ${unknown} cannot be asked from here`;
-  return `${answering} of ${voters.length} ${voters.length === 1 ? 'voter' : 'voters'} ${answering === 1 ? 'answers' : 'answer'}${rest}`;
+  const rest = unknown === 0 ? '' : `, ${unknown} cannot be queried from this host`;
+  return `${answering} of ${voters.length} ${voters.length === 1 ? 'voter' : 'voters'} ${answering === 1 ? 'responds' : 'respond'}${rest}`;
 }
 
-/** The member answered, but refuses us. The check of the certificates tells more. */
+/** With these errors, the member responded but rejected etcd-warden. The certificates check reports the details. */
 const REFUSALS = new Set(['tls-failed', 'login-failed', 'permission-denied']);
 
-/**
- * Nothing is known about a member without an address that can be reached from here, or that refuses
- * our credentials.
- */
+/** Nothing is known about a member that has no address reachable from this host, or that rejects etcd-warden's credentials. */
 export function isUnknown(member: Member, view: Pick<ClusterView, 'strays'>): boolean {
   const { reachable, askedAt, started, error } = member;
   return !reachable && started && (askedAt === undefined ? strayOf(member, view) === undefined : REFUSALS.has(error?.code ?? ''));
@@ -101,11 +98,11 @@ export function strayOf(member: Member, { strays }: Pick<ClusterView, 'strays'>)
 
 function whyMissing(member: Member): string {
   const { reachable, error, askedAt } = member;
-  const why = error?.message ?? 'no answer';
+  const why = error?.message ?? 'no response';
   if (!member.started) return `${labelOf(member)} (${member.peerUrls.join(', ')}) was never started`;
   // Most errors name the address.
   const at = askedAt === undefined || why.includes(askedAt) ? '' : ` at ${askedAt}`;
-  return `${labelOf(member)} ${reachable ? `answers${at}, but takes no part in the quorum` : `does not answer${at}`}: ${why}`;
+  return `${labelOf(member)} ${reachable ? `responds${at}, but is not part of the quorum` : `does not respond${at}`}: ${why}`;
 }
 
 function unstarted(member: Member, left: string, spare: number): Condition {
@@ -122,14 +119,11 @@ function unstarted(member: Member, left: string, spare: number): Condition {
   };
 }
 
-/**
- * Learners that never became voters, and a number of voters that is even for that or another
- * reason.
- */
+/** Reports learners that were never promoted, and an even number of voters. */
 export function composition({ view }: Sight): Condition[] {
   const learners = view.members.filter(({ learner }) => learner);
   const voters = votersOf(view);
-  // A learner without an address that can be reached from here was not asked: it may be well.
+  // A learner with no address reachable from this host was not queried, and may be healthy.
   const known = learners.filter((member) => !isUnknown(member, view));
   const conditions = known.map((member): Condition => {
     if (!member.started) return unstarted(member, '', 0);
@@ -137,19 +131,19 @@ export function composition({ view }: Sight): Condition[] {
     const ready = member.lag !== undefined && member.lag <= MAX_LAG;
     const state =
       member.lag === undefined
-        ? `does not answer: ${member.error?.message ?? 'no answer'}`
+        ? `does not respond: ${member.error?.message ?? 'no response'}`
         : ready
           ? 'has caught up'
           : `is ${member.lag} raft entries behind`;
     return {
       key: `learner ${hex(member.id)}`,
       normalMs: CHANGE_MS,
-      // It may be catching up.
+      // The learner may still be catching up.
       ...(ready || member.lag === undefined ? {} : { needsTime: true }),
       finding: { code: 'learner-left', subject: label, measured: `${label} is still a learner, and ${state}` },
     };
   });
-  // A learner or an unstarted member is a change that is not finished, and has its own finding.
+  // A learner or an unstarted member indicates an unfinished membership change, which has its own finding.
   if (voters.length === 0 || voters.length % 2 === 1 || learners.length > 0 || voters.some(({ started }) => !started)) return conditions;
   const tolerated = voters.length - majority(voters.length);
   const measured =
@@ -170,10 +164,10 @@ export function strangers({ view }: Sight): Condition[] {
         finding: {
           code: 'removed-member',
           subject: endpoint,
-          measured: `member ${hex(memberId)} answers at ${endpoint}, but is not in the member list`,
+          measured: `member ${hex(memberId)} responds at ${endpoint}, but is not in the member list`,
           ...remedyWithNote(
-            `Stop the etcd at ${endpoint}, and move its data away.`,
-            'Then remove the address from the configuration of clients.',
+            `Stop etcd at ${endpoint}, and move its data aside.`,
+            'Then remove the address from the client configurations.',
           ),
         },
       };
@@ -183,11 +177,11 @@ export function strangers({ view }: Sight): Condition[] {
       finding: {
         ...foreignMember(stray, view),
         ...(advertisedBy === undefined
-          ? { remedy: `No member advertises ${endpoint}: correct the configured endpoints, or stop the etcd that answers there.` }
+          ? { remedy: `No member advertises ${endpoint}: correct the configured endpoints, or stop the etcd that responds there.` }
           : {
               ...remedyWithNote(
                 `${advertisedBy} was probably started as a new cluster.`,
-                'Replace it: its wrong data is moved away, and it gets that of the others.',
+                'Replace it: its wrong data is moved aside, and it resyncs from the other members.',
               ),
             }),
       },
@@ -195,7 +189,7 @@ export function strangers({ view }: Sight): Condition[] {
   });
 }
 
-/** Addresses that belong to no member. While a member is down, such an address can be another name of it. */
+/** Reports endpoints that belong to no member. While a member is down, such an endpoint may be an alias of that member. */
 export function deadEndpoints({ view }: Sight): Condition[] {
   if (view.members.some(({ reachable }) => !reachable)) return [];
   return view.silent.map(({ endpoint, error }) => ({
@@ -204,7 +198,7 @@ export function deadEndpoints({ view }: Sight): Condition[] {
     finding: {
       code: 'endpoint-silent',
       subject: endpoint,
-      measured: `${endpoint} does not answer (${error.message}), and no member advertises it`,
+      measured: `${endpoint} does not respond (${error.message}), and no member advertises it`,
       ...remedyWithNote(
         `Correct or remove the endpoint ${endpoint} in the configuration.`,
         'If a member is being replaced there, finish that instead.',
@@ -213,7 +207,7 @@ export function deadEndpoints({ view }: Sight): Condition[] {
   }));
 }
 
-/** Members that answer for another cluster, as far as one look can tell. */
+/** Reports members that belong to a different cluster, as far as a single probe can determine. */
 export function foreignMembers(view: ClusterView): Finding[] {
   return view.strays.filter(({ removed }) => !removed).map((stray) => foreignMember(stray, view));
 }
@@ -229,6 +223,6 @@ function foreignMember(stray: Stray, view: ClusterView): Finding {
 function foreignText({ endpoint, clusterId, advertisedBy }: Stray, view: Pick<ClusterView, 'clusterId'>): string {
   const whose = advertisedBy === undefined ? endpoint : `${endpoint}, which ${advertisedBy} advertises`;
   return clusterId === view.clusterId
-    ? `another etcd with the same cluster id answers at ${whose}`
-    : `a member of cluster ${hex(clusterId)}, not of ${hex(view.clusterId)}, answers at ${whose}`;
+    ? `a different etcd with the same cluster ID responds at ${whose}`
+    : `a member of cluster ${hex(clusterId)}, not of ${hex(view.clusterId)}, responds at ${whose}`;
 }

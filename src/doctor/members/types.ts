@@ -3,30 +3,30 @@ import type { Figures } from '../figures.ts';
 import type { Setting } from '../rolling.ts';
 import type { Finding } from '../types.ts';
 
-/** What the members are judged by. */
+/** The input for evaluating the members. */
 export interface Sight {
   readonly view: ClusterView;
-  /** By the hex id of the member. Missing ones are unknown. */
+  /** Metrics samples by hex member ID. Members without a sample are omitted. */
   readonly figures: ReadonlyMap<string, Pick<Figures, 'quotaBytes' | 'clockAheadMs'>>;
 }
 
 export interface Condition {
-  /** Stays the same while the condition lasts. */
+  /** Identifies the condition for as long as it lasts. */
   readonly key: string;
   readonly finding: Finding;
   /**
-   * Restarts, additions and upgrades look the same for so long. A schedule reports the condition
-   * only later.
+   * The grace period: restarts, additions and upgrades cause the same condition for this long, so a scheduled run
+   * reports it only afterward.
    */
   readonly normalMs: number;
-  /** Even then only time shows that it is no part of a change. So a single look does not report it. */
+  /** Set if only its duration distinguishes the condition from a change in progress. A single probe does not report it. */
   readonly needsTime?: true;
-  /** Settings of etcd that mend it. */
+  /** The etcd settings that fix the condition. */
   readonly settings?: readonly Setting[];
 }
 
 const MINUTE_MS = 60_000;
-/** The restart of a machine. A schedule of 15 minutes reports what it sees twice. */
+/** The grace period for a host restart. With a 15-minute schedule, a condition is reported when it is observed twice. */
 export const RESTART_MS = 10 * MINUTE_MS;
-/** An upgrade, or the replacement of a member. */
+/** The grace period for an upgrade or a member replacement. */
 export const CHANGE_MS = 24 * 60 * MINUTE_MS;

@@ -10,19 +10,19 @@ describe('the history is compacted by', () => {
   const by = (changes: Partial<ClusterState>) =>
     compactorOf(clusterOf(3, { revision: 500_000n, compactRevision: 0n, ...changes }), maintenanceConfig());
   test('Kubernetes, if its key exists', () => expect(by({ kubernetes: true })).toBe('kubernetes'));
-  test('etcd, if the compacted revision moves', () => expect(by({ compactRevision: 400_000n })).toBe('etcd'));
-  test('no program, if it never moved', () => expect(by({})).toBe('none'));
-  test('no program, if it has not moved for a day', () => {
+  test('etcd, if the compacted revision advances', () => expect(by({ compactRevision: 400_000n })).toBe('etcd'));
+  test('nothing, if the compacted revision never advanced', () => expect(by({})).toBe('none'));
+  test('nothing, if the compacted revision has not advanced for a day', () => {
     const { nowMs } = clusterOf(1);
     expect(by({ compactRevision: 400n, marks: [{ timeMs: nowMs - 30 * HOUR_MS, revision: 1000n }] })).toBe('none');
   });
-  test('an unknown program, if there is little history or the key cannot be read', () => {
+  test('an unknown compactor, if there is little history or the key cannot be read', () => {
     expect(by({ revision: 5_000n })).toBeUndefined();
     expect(by({ kubernetes: undefined })).toBeUndefined();
   });
 });
 
-test('a daemon maintains the cluster if it asks, or has left traces lately', () => {
+test('a daemon maintains the cluster if it started the run, or has recently left traces', () => {
   const state = clusterOf(1);
   const config = maintenanceConfig({ enabled: true, compaction: 'auto' });
   expect(isMaintained(state, config, { by: 'schedule', sampledMs: undefined })).toBe(true);

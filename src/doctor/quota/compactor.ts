@@ -1,4 +1,4 @@
-/** Finds out who compacts the history, by the rules of maintenance. */
+/** Determines what compacts the history, using the maintenance rules. */
 import type { ClusterConfig } from '../../config/types.ts';
 import { policyOf } from '../../maintenance/maintain.ts';
 import { routineCompaction } from '../../maintenance/planner/compaction.ts';
@@ -6,9 +6,9 @@ import type { ClusterState, Rule } from '../../maintenance/planner/types.ts';
 import { viewOf } from '../../maintenance/planner/view.ts';
 import type { QuotaFacts } from './types.ts';
 
-/** By number, because the times of revisions may be unknown. */
+/** Retention is by revision count, because the times of revisions may be unknown. */
 const KEEP = { revisions: 10_000 };
-/** There is too little history to tell, or its extent is unknown. */
+/** With these rules, there is too little history to decide, or its extent is unknown. */
 const UNCLEAR: ReadonlySet<Rule> = new Set<Rule>(['keeps-everything', 'not-needed', 'no-time-known', 'compact-revision-unknown', 'done']);
 
 export function compactorOf(state: ClusterState, maintenance: ClusterConfig['maintenance']): QuotaFacts['compactor'] {
@@ -22,7 +22,7 @@ export function compactorOf(state: ClusterState, maintenance: ClusterConfig['mai
 
 const LATELY_MS = 86_400_000;
 
-/** A daemon does maintenance on the cluster: this one, or one whose traces are there. */
+/** Whether a daemon maintains the cluster: this daemon, or one that has recently left traces. */
 export function isMaintained(
   state: Pick<ClusterState, 'past' | 'nowMs'>,
   { enabled, compaction }: Pick<ClusterConfig['maintenance'], 'enabled' | 'compaction'>,

@@ -1,4 +1,4 @@
-/** Finds out what fills the database, from the key index of the newest backup. */
+/** Determines what uses the space in the database, from the key index of the newest backup. */
 import { identityFor } from '../../archive/identity.ts';
 import { isImported, type Backup } from '../../catalog/types.ts';
 import { asError } from '../../errors.ts';
@@ -12,11 +12,11 @@ import type { Scene } from '../types.ts';
 import type { Contents } from './types.ts';
 
 const SHOWN = 4;
-/** The index of a million keys has some 30 MB. */
+/** The index of a million keys is about 30 MB. */
 const LONGEST_MS = 30_000;
 
 /**
- * Reads an index only if the remembered result is of another backup.
+ * Reads an index only if the cached result is for a different backup.
  * @returns undefined if no backup of this cluster has a readable index
  * @throws only when the signal aborts
  */
@@ -40,7 +40,7 @@ export async function contentsOf(scene: Scene): Promise<Contents | undefined> {
   }
 }
 
-/** Backups of an earlier cluster tell nothing about this one. */
+/** Backups of an earlier cluster are irrelevant to this one. */
 function newestOf({ catalog }: StoredBackups, { view }: Scene): Backup | undefined {
   const clusterId = hex(view.clusterId);
   return catalog.backups.findLast((backup) => !isImported(backup) && backup.state !== 'damaged' && backup.manifest.clusterId === clusterId);
@@ -83,7 +83,7 @@ const readShape = record<Contents>({
   prefixes: list(record<Contents['prefixes'][number]>({ prefix: text, bytes: integer }), SHOWN),
 });
 
-/** The daemon may remember the result of another version. */
+/** The cached result may have been written by a different etcd-warden version. */
 function remembered(value: unknown): Contents | undefined {
   try {
     return readShape(value, '');

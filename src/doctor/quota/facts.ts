@@ -1,4 +1,4 @@
-/** What the quota is judged by, from a look of maintenance at the members. */
+/** Builds the input for evaluating the quota from a maintenance probe of the members. */
 import type { ClusterConfig } from '../../config/types.ts';
 import { policyOf } from '../../maintenance/maintain.ts';
 import type { MaintenanceReport, Outlook } from '../../maintenance/status.ts';

@@ -10,7 +10,7 @@ import type { Contents, QuotaFacts } from './types.ts';
 const GIB = 1024 * MIB;
 const DAY_MS = 86_400_000;
 
-/** Three members with these sizes in MiB, and a quota of 2 GiB. */
+/** Builds three members with these sizes in MiB, and a quota of 2 GiB. */
 function facts(dbSize: number, dbSizeInUse: number, changes: Partial<QuotaFacts> = {}, member: Partial<MemberState> = {}): QuotaFacts {
   const state = clusterOf(3, {
     revision: 50_000n,
@@ -42,7 +42,7 @@ const outlook = (days: number): QuotaFacts['outlook'] => ({
   from: 'samples',
 });
 
-describe('a cluster is well', () => {
+describe('a cluster is healthy', () => {
   test.each([
     ['far from its quota', facts(900, 300)],
     ['if its growth leaves time', facts(900, 800, { outlook: outlook(20) })],
@@ -55,14 +55,14 @@ describe('a cluster is well', () => {
 });
 
 describe('the quota', () => {
-  test('is bad from 95 % on, and the remedy says what is won', () => {
+  test('is critical above 95%, and the remedy states how much space is freed', () => {
     expect(first(facts(1990, 700, { contents: contents(500 * MIB) }))).toMatchObject({
       code: 'quota-near',
       measured: 'm1 uses 97 % of its quota of 2.00 GiB',
       evidence: [
         'a defragmentation of m1 frees 1.26 GiB',
         'a compaction can free up to 500 MiB of history',
-        'largest prefixes in the backup of 2h ago: /registry/events/ 900 MiB',
+        'largest prefixes in the backup from 2h ago: /registry/events/ 900 MiB',
       ],
       before: [
         { title: 'compact the history: it frees up to 500 MiB inside the file', words: ['compact', '--keep', '10000', '--yes'] },
@@ -71,7 +71,7 @@ describe('the quota', () => {
     });
   });
 
-  test('is relieved by a defragmentation of the member that returned almost full, also if its quota is small', () => {
+  test('is relieved by defragmenting the member that came back almost full, even if its quota is small', () => {
     const all = facts(10, 4, {}, { quota: { bytes: 24 * MIB, source: 'status' }, revision: 12n });
     const members = all.state.members.map((member) => (member.name === 'm2' ? { ...member, dbSize: 23 * MIB } : member));
     const found = first({ ...all, state: { ...all.state, members, revision: 12n, compactRevision: 11n } });
@@ -85,11 +85,11 @@ describe('the quota', () => {
     expect(first(facts(1500, 1450, { outlook: outlook(2) }))).toMatchObject({
       code: 'quota-soon',
       subject: 'm2',
-      measured: 'm2 uses 73 % of its quota of 2.00 GiB, and at 100 MiB more a day, m2 reaches its quota in 2d',
+      measured: 'm2 uses 73 % of its quota of 2.00 GiB, and at a growth of 100 MiB per day, m2 reaches its quota in 2d',
     });
   });
 
-  test('is raised if live data fill it', () => {
+  test('is raised if live data fills it', () => {
     const found = first(facts(1800, 1790, { compactor: 'kubernetes' }));
     expect(found).toMatchObject({ code: 'full-of-data', before: [], change: [{ flag: 'quota-backend-bytes', value: String(4 * GIB) }] });
     expect(found.remedy).toBe('delete keys that are not needed, or raise the quota from 2.00 GiB to 4.00 GiB');
@@ -102,7 +102,7 @@ describe('the quota', () => {
     expect(found.change).toHaveLength(1);
   });
 
-  test('stays if the history fills it', () => {
+  test('is not raised if the history fills it', () => {
     const history = { contents: contents(1600 * MIB) };
     expect(codes(facts(1800, 1790, history))).toEqual([]);
     const found = first(facts(1800, 1790, { ...history, compactor: 'none' }));
@@ -110,7 +110,7 @@ describe('the quota', () => {
     expect(found.before!.map(({ words }) => words[0])).toEqual(['compact', 'defrag']);
   });
 
-  test('has no compaction that would do nothing', () => {
+  test('is not given a compaction that would have no effect', () => {
     const { state } = facts(1990, 1980);
     const found = first(facts(1, 1, { state: { ...state, revision: 26n, compactRevision: 23n } }));
     expect(found).toMatchObject({ code: 'quota-near', before: [], change: [{ flag: 'quota-backend-bytes' }] });
@@ -120,7 +120,7 @@ describe('the quota', () => {
     expect(codes(facts(1700, 900))).toEqual(['defragmentation-due']);
   });
 
-  test('has no command that would be refused', () => {
+  test('is not given a command that would be refused', () => {
     const state = clusterOf(3, {
       revision: 50_000n,
       each: (number) => ({
@@ -133,7 +133,7 @@ describe('the quota', () => {
     expect(first(facts(1, 1, { state, contents: contents(500 * MIB) })).before!.map(({ words }) => words[0])).toEqual(['compact']);
   });
 
-  test('is not judged by a guess', () => {
+  test('is not evaluated if it is only a guess', () => {
     const guessed = facts(2100, 2050, {}, { quota: { bytes: 2 * GIB, source: 'default' } });
     expect(codes(guessed)).toEqual([]);
     expect(isGuessed(guessed)).toBe(true);
@@ -150,7 +150,7 @@ describe('the quota', () => {
 });
 
 describe('NOSPACE', () => {
-  test('is cured by one command if there is enough to free', () => {
+  test('is cleared by one command if enough space can be freed', () => {
     const state = { ...fullCluster(3), live: { keys: 5, bytes: 200 * MIB, whole: true } };
     expect(first(facts(1, 1, { state }))).toMatchObject({
       code: 'no-space',
@@ -158,11 +158,11 @@ describe('NOSPACE', () => {
     });
   });
 
-  test('has the same verdict as the rules of maintenance, whatever an old backup says', () => {
+  test('gets the same verdict as from the maintenance rules, regardless of an old backup', () => {
     const full = { live: { keys: 28, bytes: 1900 * MIB, whole: true, largest: [{ prefix: '/bad/', keys: 28, bytes: 1800 * MIB }] } };
     const found = first(facts(1, 1, { state: fullCluster(3, full), contents: contents(1500 * MIB) }));
     expect(found).toMatchObject({ before: [], change: [{}], after: [{}] });
-    expect(found.evidence).toContain('largest prefixes of the live data now: /bad/ 1.76 GiB');
+    expect(found.evidence).toContain('largest prefixes in the live data: /bad/ 1.76 GiB');
     const down = (number: number): Partial<MemberState> => (number === 3 ? { reachable: false, stopped: true, readMs: undefined } : {});
     const without = first(facts(1, 1, { state: fullCluster(3, { each: down }) }));
     expect(without.before).toMatchObject([{ words: ['defrag', '--all', '--yes', '--degraded', '--no-coordinate'] }]);
@@ -170,7 +170,7 @@ describe('NOSPACE', () => {
     expect(apart.remedy).toMatch(/^m1 have different data: proved: find the wrong member/);
   });
 
-  test('with too much live data ends after a larger quota', () => {
+  test('with too much live data is cleared after the quota is raised', () => {
     const state = { ...fullCluster(3, { each: () => ({ dbSizeInUse: 2040 * MIB }) }), live: { keys: 5, bytes: 2000 * MIB, whole: true } };
     expect(first(facts(1, 1, { state }))).toMatchObject({
       before: [],
@@ -180,10 +180,10 @@ describe('NOSPACE', () => {
   });
 });
 
-test('missing compaction is told with the settings that end it', () => {
+test('missing compaction is reported with the settings that enable it', () => {
   expect(first(facts(900, 800, { compactor: 'none', contents: contents(600 * MIB) }))).toMatchObject({
     code: 'no-compaction',
-    measured: 'etcd keeps the last 45100 changes, which take 600 MiB, and no program compacts them',
+    measured: 'etcd keeps the last 45100 changes, which take 600 MiB, and nothing compacts them',
     change: [{ flag: 'auto-compaction-mode' }, { flag: 'auto-compaction-retention', value: '1h' }],
   });
 });

@@ -1,4 +1,4 @@
-/** Judges sizes and quotas. The thresholds are those of the alerts and of maintenance. */
+/** Evaluates database sizes and quotas. The thresholds match those of the alerts and of maintenance. */
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
 import { largestText } from '../../maintenance/planner/live-data.ts';
 import { ALMOST_FULL, freeBytes, isNearQuota, quotaShareOf, shareText, sizesOf } from '../../maintenance/planner/thresholds.ts';
@@ -8,31 +8,31 @@ import { remedyOf } from './remedy.ts';
 import { isArmed, RECOMMENDED_QUOTA, roomOf, type Room } from './room.ts';
 import type { QuotaFacts, QuotaFinding } from './types.ts';
 
-/** The first two are those of the alerts EtcdQuotaNear and EtcdQuotaSoonReached. */
+/** The first two limits match the EtcdQuotaNear and EtcdQuotaSoonReached alerts. */
 export const LIMITS = { near: ALMOST_FULL, soonMs: 3 * 86_400_000, full: 0.8, inUse: 0.9 } as const;
 /** A young or quiet cluster needs no compaction yet. */
 const COMPACTION_SHARE = 0.1;
 
-/** The database will soon accept no writes, or does so already. */
+/** With these findings, the database will soon reject writes, or already does. */
 export const IN_DANGER: ReadonlySet<FindingCode> = new Set<FindingCode>(['no-space', 'quota-near', 'quota-soon', 'full-of-data']);
 
 export function judgeQuota(facts: QuotaFacts): QuotaFinding[] {
   return [...space(facts), ...compaction(facts), ...largeQuota(facts)];
 }
 
-/** The member that uses the largest share of its quota. Without quotas, the largest one. */
+/** Returns the member that uses the largest share of its quota or, without quotas, the largest member. */
 export function fullest({ members }: QuotaFacts['state']): MemberState | undefined {
   const share = (member: MemberState): number => quotaShareOf(sizesOf(member));
   return members.filter(({ reachable }) => reachable).toSorted((a, b) => share(b) - share(a) || b.dbSize - a.dbSize)[0];
 }
 
-/** The member did not tell its quota, and is too large for etcd's default: the real quota may be larger. */
+/** Whether the member did not report its quota and is near or above etcd's default. The real quota may then be larger. */
 export function isGuessed({ state, policy }: Pick<QuotaFacts, 'state' | 'policy'>): boolean {
   const member = fullest(state);
   return !isArmed(state) && member?.quota.source === 'default' && isNearQuota(sizesOf(member), policy);
 }
 
-/** At most one finding, because all have the same remedies. */
+/** Returns at most one finding, because all of them have the same remedies. */
 function space(facts: QuotaFacts): QuotaFinding[] {
   const { state, outlook, policy, maintained } = facts;
   const member = fullest(state);
@@ -67,7 +67,7 @@ function space(facts: QuotaFacts): QuotaFinding[] {
   ];
 }
 
-/** Without the history that a compaction removes, as far as it is known. */
+/** Returns the size in use without the history that a compaction removes, as far as that is known. */
 function liveBytes(member: MemberState, facts: QuotaFacts): number {
   return member.dbSizeInUse - (roomOf(member, facts).history ?? 0);
 }
@@ -84,7 +84,7 @@ export function forecastText({ outlook, state }: Pick<QuotaFacts, 'outlook' | 's
   if (outlook?.reachedMs === undefined || outlook.reachedMs - state.nowMs > FAR_MS) return undefined;
   const { member, bytesPerDay, reachedMs } = outlook;
   const left = reachedMs <= state.nowMs ? 'now' : `in ${formatDurationShort(reachedMs - state.nowMs)}`;
-  return `at ${formatBytes(bytesPerDay)} more a day, ${member} reaches its quota ${left}`;
+  return `at a growth of ${formatBytes(bytesPerDay)} per day, ${member} reaches its quota ${left}`;
 }
 
 function evidenceOf(
@@ -98,16 +98,16 @@ function evidenceOf(
     ...(history === undefined ? [] : [`a compaction can free up to ${formatBytes(history)} of history`]),
     contentsText({ contents, state }),
     ...(writer === undefined ? [] : [writer]),
-    ...(maintained && refusal !== undefined ? [`maintenance cannot go on: ${refusal}`] : []),
+    ...(maintained && refusal !== undefined ? [`maintenance cannot continue: ${refusal}`] : []),
   ];
 }
 
-/** Keys that were written after the backup are missing in it, so its age belongs to the sentence. */
+/** The backup lacks keys that were written after it, so the sentence states its age. */
 export function contentsText({ contents, state: { live, nowMs } }: Pick<QuotaFacts, 'contents' | 'state'>): string {
   if (live?.largest !== undefined && live.largest.length > 0)
-    return `largest prefixes of the live data now${live.whole ? '' : ', estimated'}: ${largestText(live.largest)}`;
-  if (contents === undefined) return 'which keys take the space is unknown: no backup with a key index was read';
-  return `largest prefixes in the backup of ${formatDurationShort(Math.max(0, nowMs - contents.atMs))} ago: ${largestText(contents.prefixes)}`;
+    return `largest prefixes in the live data${live.whole ? '' : ', estimated'}: ${largestText(live.largest)}`;
+  if (contents === undefined) return 'it is unknown which keys use the space: no backup with a key index was read';
+  return `largest prefixes in the backup from ${formatDurationShort(Math.max(0, nowMs - contents.atMs))} ago: ${largestText(contents.prefixes)}`;
 }
 
 function compaction(facts: QuotaFacts): QuotaFinding[] {
@@ -120,13 +120,13 @@ function compaction(facts: QuotaFacts): QuotaFinding[] {
   return [
     {
       code: 'no-compaction',
-      measured: `etcd keeps the last ${changes} changes${size}, and no program compacts them`,
+      measured: `etcd keeps the last ${changes} changes${size}, and nothing compacts them`,
       ...(before.length === 0 ? {} : { before }),
       change: [
         { flag: 'auto-compaction-mode', value: 'periodic' },
         { flag: 'auto-compaction-retention', value: '1h' },
       ],
-      remedy: 'run the daemon of etcd-warden with `maintenance.enabled`, or let etcd compact by itself',
+      remedy: 'run the etcd-warden daemon with `maintenance.enabled`, or enable auto-compaction in etcd',
     },
   ];
 }

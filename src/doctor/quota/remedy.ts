@@ -1,4 +1,4 @@
-/** Frees what can be freed. Only if that is too little, keys have to go, or the quota has to grow. */
+/** Plans how to free space. Only if that is not enough must keys be deleted or the quota be raised. */
 import { formatBytes } from '../../config/units.ts';
 import { isNearQuota, isRelieved, sizesOf } from '../../maintenance/planner/thresholds.ts';
 import type { MemberState } from '../../maintenance/planner/types.ts';
@@ -20,13 +20,13 @@ function precaution(member: MemberState, room: Room, facts: QuotaFacts): Remedy 
   return { before, remedy: `free ${history === undefined ? 'space' : `up to ${formatBytes(free + history)}`} with the commands below` };
 }
 
-/** What ends NOSPACE is decided by the rules of maintenance, as for `status` and the daemon. */
+/** The maintenance rules decide how to recover from NOSPACE, as they do for `status` and the daemon. */
 function cure(member: MemberState, room: Room, facts: QuotaFacts): Remedy {
   const way = wayOutOfNoSpace(facts.state, facts.policy);
   if (way.kind === 'command') {
     const { free, history } = room;
     const gain = history === undefined ? '' : `: the file of ${member.name} shrinks by up to ${formatBytes(free + history)}`;
-    const pause = way.degraded ? '; a member is down, so the whole cluster may stop for moments' : '';
+    const pause = way.degraded ? '; a member is down, so the whole cluster may pause briefly' : '';
     return {
       before: [{ title: `compact, defragment and disarm NOSPACE${gain}${pause}`, words: way.words }],
       remedy: 'free space with the command below',
@@ -54,16 +54,16 @@ function largerQuota(member: MemberState, { history }: Room, { policy }: QuotaFa
   };
 }
 
-/** Without a daemon nothing tells the age of revisions, so their number decides. Large values can fill a database with few. */
+/** Without a daemon, the age of revisions is unknown, so retention is by count. With large values, a few revisions can fill a database. */
 const KEPT = [10_000, 1_000, 100, 10];
 
-/** The members that are near their quota. Others would be frozen for nothing. */
+/** Selects the members that are near their quota. Others would be blocked for no benefit. */
 function defragmentation({ id }: MemberState, { state, policy }: QuotaFacts): HandWork {
   const due = state.members.filter((member) => member.id === id || (member.reachable && isNearQuota(sizesOf(member), policy)));
   return due.length === state.members.length ? CURE : { ...CURE, members: due.filter(({ voter }) => voter).map((member) => member.id) };
 }
 
-/** Only commands that do something now. */
+/** Returns only commands that have an effect now. */
 function freeing(member: MemberState, { free, history }: Room, facts: QuotaFacts): WardenStep[] {
   const { state, policy } = facts;
   const { name } = member;
@@ -75,7 +75,7 @@ function freeing(member: MemberState, { free, history }: Room, facts: QuotaFacts
     KEPT.map((revisions) => step({ kind: 'compact', keep: { revisions }, yes: true }, title)).find(({ length }) => length > 0) ?? [];
   if (history === undefined) {
     const compacted = compaction('compact the history');
-    if (compacted.length > 0) return [...compacted, ...step(rolling, 'defragment, which gives back what the compaction has freed')];
+    if (compacted.length > 0) return [...compacted, ...step(rolling, 'defragment to reclaim the space that the compaction freed')];
     return isWorth(free) ? step(rolling, `defragment: the file of ${name} shrinks by up to ${formatBytes(free)}`) : [];
   }
   return [

@@ -1,4 +1,4 @@
-/** How much space a member can win back, and which quota would give its data room. */
+/** Computes how much space a member can reclaim, and which quota would fit its data. */
 import { freeBytes, sizesOf, wouldFill } from '../../maintenance/planner/thresholds.ts';
 import type { MemberState } from '../../maintenance/planner/types.ts';
 import type { QuotaFacts } from './types.ts';
@@ -12,11 +12,11 @@ export function isArmed({ alarms }: QuotaFacts['state']): boolean {
 }
 
 export interface Room {
-  /** By a defragmentation now. */
+  /** The bytes that a defragmentation frees now. */
   readonly free: number;
-  /** By a compaction, before another defragmentation. Undefined: unknown. */
+  /** The bytes that a compaction frees for a subsequent defragmentation. Undefined if unknown. */
   readonly history: number | undefined;
-  /** After both, the member is still near its quota, as far as the history is known. */
+  /** Whether the member is still near its quota after both, as far as the history is known. */
   readonly full: boolean;
 }
 
@@ -29,7 +29,7 @@ export function roomOf(member: MemberState, facts: Pick<QuotaFacts, 'state' | 'c
   };
 }
 
-/** Kubernetes compacts every five minutes, so that little history is left to remove. */
+/** Kubernetes compacts every five minutes, so little history is left to remove. */
 function historyOf(
   { dbSizeInUse }: MemberState,
   { contents, compactor, state: { live } }: Pick<QuotaFacts, 'state' | 'contents' | 'compactor'>,
@@ -40,8 +40,8 @@ function historyOf(
 }
 
 /**
- * A power of two with room for twice the data, but no more than etcd recommends. If that is too little, half as much again as
- * now.
+ * Returns a power of two that fits twice the data, but no more than etcd recommends. If that is too small, returns 1.5
+ * times the current size.
  */
 export function raisedQuota(currentBytes: number, dataBytes: number, { quotaShare }: QuotaFacts['policy']): number {
   const wanted = 2 ** Math.ceil(Math.log2(2 * Math.max(1, dataBytes, currentBytes / 2 + 1)));

@@ -3,14 +3,14 @@ import type { Outlook } from '../../maintenance/status.ts';
 import type { Setting } from '../rolling.ts';
 import type { Finding } from '../types.ts';
 
-/** What fills the database, from the key index of a backup. Plain JSON, which the daemon remembers. */
+/** What uses the space in the database, from the key index of a backup. It is plain JSON, which the daemon caches. */
 export interface Contents {
-  /** When the backup was taken, ms since 1970. */
+  /** When the backup was taken, in ms since the Unix epoch. */
   readonly atMs: number;
   readonly liveBytes: number;
-  /** Older changes and deletions, which a compaction can remove. */
+  /** The size of old revisions and tombstones, which a compaction can remove. */
   readonly historyBytes: number;
-  /** Largest first, as text. */
+  /** Printable prefixes, the largest first. */
   readonly prefixes: readonly { readonly prefix: string; readonly bytes: number }[];
 }
 
@@ -18,23 +18,23 @@ export interface QuotaFacts {
   readonly state: ClusterState;
   readonly policy: Policy;
   readonly outlook: Outlook | undefined;
-  /** Undefined: no backup has a readable key index, or it was not needed. */
+  /** Undefined if no backup has a readable key index, or the index was not needed. */
   readonly contents: Contents | undefined;
-  /** A sentence about the largest writer, if the quota is in danger. */
+  /** A sentence about the largest writer, if the quota is at risk. */
   readonly writer?: string | undefined;
-  /** Who compacts the history. Undefined: unknown, or there is too little to tell. */
+  /** What compacts the history. Undefined if that is unknown, or there is too little history to decide. */
   readonly compactor: 'kubernetes' | 'etcd' | 'none' | undefined;
-  /** A daemon of etcd-warden takes care of this cluster. */
+  /** Whether an etcd-warden daemon maintains this cluster. */
   readonly maintained: boolean;
-  /** Of that daemon, for the next round. */
+  /** That daemon's plan for the next round. */
   readonly plan: Pick<Plan, 'refusals' | 'complete'>;
 }
 
 /** A finding before its commands are complete. */
 export interface QuotaFinding extends Omit<Finding, 'steps'> {
-  /** Words after `etcd-warden`. */
+  /** The etcd-warden commands to run before the settings change. */
   readonly before?: readonly WardenStep[];
-  /** Settings for a rolling plan. */
+  /** The settings for a rolling change. */
   readonly change?: readonly Setting[];
   readonly after?: readonly WardenStep[];
 }

@@ -1,4 +1,4 @@
-/** Command lines that reach the cluster in the same way as the examination did. */
+/** Builds command lines that connect to the cluster in the same way as the doctor run did. */
 import { DEFAULT_FILE } from '../../config/choose-file.ts';
 import type { Member } from '../../etcd/types.ts';
 import { etcdctl } from '../../etcd/etcdctl.ts';
@@ -13,18 +13,21 @@ export interface Reach extends Pick<Scene, 'cluster'> {
   readonly context: Pick<Scene['context'], 'config' | 'flagsFor'>;
 }
 
-/** `etcd-warden WORDS`, with the configuration or the flags of this cluster. */
+/** Returns `etcd-warden ARGS`, with the configuration or the flags for this cluster. */
 export function wardenCommand(reach: Reach, ...words: readonly string[]): string {
   return wholeCommand(reach, command('etcd-warden', ...words));
 }
 
-/** Write commands that reach the cluster. */
+/** Builders for commands that connect to the cluster. */
 export interface Writers {
-  /** `etcd-warden WORDS`, with all flags that reach this cluster and its stores. */
+  /** Returns `etcd-warden ARGS`, with all flags needed to connect to this cluster and its stores. */
   readonly warden: (...words: readonly string[]) => string;
-  /** Adds these flags to a whole line that lacks them. */
+  /** Adds those flags to a command line that lacks them. */
   readonly whole: (line: string) => string;
-  /** The same for etcdctl. @param endpoint default: all */
+  /**
+   * Returns an etcdctl command with its connection flags.
+   * @param endpoint defaults to all endpoints
+   */
   readonly etcdctl: (endpoint: string | undefined, ...words: readonly string[]) => string;
 }
 
@@ -45,7 +48,7 @@ function wholeCommand({ cluster, context: { config, flagsFor } }: Reach, line: s
   return completed(line, flagsFor ?? own);
 }
 
-/** @param endpoint default: all configured ones */
+/** @param endpoint defaults to all configured endpoints */
 export function etcdctlCommand({ cluster }: Pick<Reach, 'cluster'>, endpoint: string | undefined, ...words: readonly string[]): string {
   return etcdctl({ ...cluster, endpoints: endpoint === undefined ? cluster.endpoints : [endpoint] }, ...words);
 }
@@ -69,7 +72,7 @@ function given(flag: string, value: string | undefined): string[] {
   return value === undefined ? [] : [flag, value];
 }
 
-/** The machine of a member, such as `m2 (10.0.0.2)`. */
+/** Returns the host of a member, such as `m2 (10.0.0.2)`. */
 export function placeOf(member: Pick<Member, 'id' | 'name' | 'peerUrls'>): string {
   return memberLocation(labelOf(member), hostOf(member.peerUrls[0] ?? ''));
 }

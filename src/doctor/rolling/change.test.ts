@@ -29,7 +29,7 @@ async function file(path: string, content: string): Promise<void> {
 
 const text = (path: string): Promise<string> => readFile(join(root, path), 'utf8');
 
-/** A member at 127.0.0.1, so that the machine counts. */
+/** The member is at 127.0.0.1, so that the platform of this host is detected. */
 function machine(platform: 'auto' | 'k3s' = 'auto', peerUrls = ['http://127.0.0.1:2380']): Promise<Machine> {
   const cluster = clusterConfig();
   return machineOf(
@@ -44,7 +44,10 @@ function machine(platform: 'auto' | 'k3s' = 'auto', peerUrls = ['http://127.0.0.
 
 const changeCommands = (at: Machine, settings: readonly NewSetting[]): readonly string[] => TABLE[at.platform].change?.(settings, at) ?? [];
 
-/** Runs the commands that change files, below the root of the test. @returns the others */
+/**
+ * Runs the commands that change files, under the test's root directory.
+ * @returns the remaining commands
+ */
 function carryOut(commands: readonly string[]): string[] {
   const edits = /^(sed|echo|printf|mkdir|test|mv) /;
   const script = commands.filter((line) => edits.test(line)).map((line) => line.replaceAll(/(?<= )\/(?=etc|lib)/g, `${root}/`));
@@ -63,7 +66,7 @@ describe('a setting of a systemd unit', () => {
     );
   });
 
-  test('stays a flag in a copy of the packaged unit, because etcd refuses a flag beside its variable', async () => {
+  test('stays a flag in a copy of the packaged unit, because etcd rejects a flag together with its environment variable', async () => {
     const unit = (flag: string): string => `[Service]\nEnvironmentFile=/etc/default/etcd\nExecStart=/usr/bin/etcd --name m1 ${flag}\n`;
     await file(UNIT, unit('--quota-backend-bytes 2147483648'));
     await file(ENVIRONMENT, 'ETCD_NAME=m1\n');
@@ -80,7 +83,7 @@ describe('a setting of a systemd unit', () => {
     expect(await text(ENVIRONMENT)).toBe('DAEMON_ARGS="--name m1 --quota-backend-bytes=4294967296"\n');
   });
 
-  test('goes to the configuration file, beside which etcd reads nothing else', async () => {
+  test('goes to the configuration file, because etcd then ignores all other sources', async () => {
     await file('etc/systemd/system/etcd.service', '[Service]\nExecStart=/usr/bin/etcd --config-file /etc/etcd/etcd.conf.yml\n');
     await file('etc/etcd/etcd.conf.yml', 'name: m1\nquota-backend-bytes: 0\npeer-transport-security:\n  auto-tls: true');
     expect(carryOut(changeCommands(await machine(), [QUOTA]))).toEqual(['systemctl restart etcd']);
@@ -89,7 +92,7 @@ describe('a setting of a systemd unit', () => {
     );
   });
 
-  test('changes a variable of the unit, or adds one in a drop-in', async () => {
+  test('changes an environment variable of the unit, or adds one in a drop-in', async () => {
     await file('etc/systemd/system/etcd.service', '[Service]\nEnvironment="ETCD_QUOTA_BACKEND_BYTES=1"\nExecStart=/usr/bin/etcd\n');
     expect(carryOut(changeCommands(await machine(), [QUOTA, COMPACTION]))).toEqual(['systemctl daemon-reload', 'systemctl restart etcd']);
     expect(await text('etc/systemd/system/etcd.service')).toContain('Environment="ETCD_QUOTA_BACKEND_BYTES=4294967296"\n');
@@ -98,14 +101,14 @@ describe('a setting of a systemd unit', () => {
     );
   });
 
-  test('is edited by hand where the value is on another line', async () => {
+  test('is edited manually if the value is on a separate line', async () => {
     await file('etc/systemd/system/etcd.service', '[Service]\nExecStart=/usr/bin/etcd --quota-backend-bytes \\\n  1\n');
     expect(changeCommands(await machine(), [QUOTA])[0]).toBe('systemctl edit --full etcd');
   });
 });
 
 test.each(['v1.31.14/etcd', 'v1.37.2/etcd-joined'])(
-  'a manifest of kubeadm %s is changed outside of the folder of the kubelet',
+  "the kubeadm manifest %s is edited outside the kubelet's manifest directory",
   async (name) => {
     const before = await readFile(join(FIXTURES, `kubeadm-${name}.yaml`), 'utf8');
     await file('etc/kubernetes/manifests/etcd.yaml', before);
@@ -122,7 +125,7 @@ test.each(['v1.31.14/etcd', 'v1.37.2/etcd-joined'])(
 test.each([
   ['rke2', 'rke2-server'],
   ['k3s', 'k3s'],
-] as const)('%s gets an argument for etcd beside those of its configuration', async (platform, unit) => {
+] as const)('%s gets an etcd argument in addition to those in its configuration', async (platform, unit) => {
   await file(`etc/rancher/${platform}/config.yaml`, 'token: x\n');
   const rest = carryOut(changeCommands(await machine(), [QUOTA]));
   expect(rest[0]).toBe(`systemctl restart ${unit}`);
@@ -131,7 +134,7 @@ test.each([
   );
 });
 
-test('members whose peer URLs name pods run in a StatefulSet, which Kubernetes changes by itself', async () => {
+test('members whose peer URLs name pods run in a StatefulSet, which Kubernetes rolls out automatically', async () => {
   const at = await machine('auto', ['http://etcd-0.etcd-headless.prod.svc.cluster.local:2380']);
   expect(at).toEqual({ platform: 'statefulset', unit: 'prod/etcd' });
   expect(TABLE.statefulset.changeAll?.([[QUOTA]], at)).toMatchObject([
@@ -139,7 +142,7 @@ test('members whose peer URLs name pods run in a StatefulSet, which Kubernetes c
   ]);
 });
 
-test('a machine without a member tells nothing about the others, unless the platform is configured', async () => {
+test('the platform of a host without a member is ignored, unless the platform is configured', async () => {
   await file('etc/rancher/rke2/config.yaml', '');
   expect(await machine()).toEqual({ platform: 'rke2' });
   expect(await machine('auto', ['http://192.0.2.7:2380'])).toEqual({ platform: 'plain' });

@@ -1,4 +1,4 @@
-/** How the members' machines run etcd, as far as this machine shows it. */
+/** Detects how the members' hosts run etcd, as far as this host shows it. */
 import { isOfThisMachine } from '../../etcd/peers.ts';
 import { type DetectedPlatform, detectPlatform } from '../../platform/platform.ts';
 import { etcdUnitFiles } from '../../platform/systemd-unit.ts';
@@ -6,11 +6,10 @@ import { ownNamespace, setOfPods } from '../../platform/statefulset/hosts.ts';
 import type { Machine } from '../../platform/table.ts';
 import type { Scene } from '../types.ts';
 
-/** For the lookup of a host name. */
 const PATIENCE_MS = 2_000;
 
 /**
- * Members usually run in the same way, so one machine shows it for all. A machine without a member shows nothing.
+ * Members usually run in the same way, so one host is representative of all. A host without a member is not.
  * @throws only when the signal aborts
  */
 export async function machineOf(scene: Pick<Scene, 'cluster' | 'view' | 'context'>, root = '/'): Promise<Machine> {
@@ -23,7 +22,7 @@ export async function machineOf(scene: Pick<Scene, 'cluster' | 'view' | 'context
 }
 
 /**
- * @returns undefined if this machine has no member, `restore.platform` is not set, and the members are no pods
+ * @returns undefined if this host has no member, `restore.platform` is not set, and the members are not pods
  * @throws only when the signal aborts
  */
 export async function platformOfMembers(
@@ -31,12 +30,12 @@ export async function platformOfMembers(
   root = '/',
 ): Promise<DetectedPlatform | undefined> {
   const configured = cluster.restore.platform;
-  // If no member answers, the endpoints are all that is known.
+  // If no member responds, only the endpoints are known.
   const urls = view.members.length === 0 ? cluster.endpoints : view.members.flatMap(({ peerUrls }) => peerUrls);
   const pods = setOfPods(urls);
   if (pods !== undefined) {
     const namespace = pods.namespace ?? (await ownNamespace(root)) ?? '';
-    return { platform: 'statefulset', unit: `${namespace}/${pods.name}`, reason: 'the addresses of the members name its pods' };
+    return { platform: 'statefulset', unit: `${namespace}/${pods.name}`, reason: 'the member addresses name its pods' };
   }
   if (configured === 'auto' && !(await isHere(urls, signal))) return undefined;
   const found = await detectPlatform(signal, root);

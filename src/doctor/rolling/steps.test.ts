@@ -16,62 +16,62 @@ function steps(part: Partial<Omit<RollingPlan, 'machine'>> & { readonly on?: Mac
   return rollingSteps({ cluster, context, view: THREE, machine, rounds: [QUOTA], ...changes });
 }
 
-/** Changed members and moves of the leadership, in their order. */
+/** Lists the changed members and the leadership transfers, in order. */
 function order(found: ReturnType<typeof steps>): string[] {
   return found.flatMap(({ title, where = '' }) =>
-    title.startsWith('move') ? [title] : title.includes('restart etcd') ? [where.replace(/ .*/, '')] : [],
+    title.startsWith('transfer') ? [title] : title.includes('restart etcd') ? [where.replace(/ .*/, '')] : [],
   );
 }
 
 describe('a rolling change', () => {
-  test('takes the leader last, after it has handed over the leadership', () => {
-    expect(order(steps())).toEqual(['m2', 'm3', 'move the leadership to m2', 'm1']);
-    expect(order(steps({ view: { ...THREE, leader: 2n } }))).toEqual(['m1', 'm3', 'move the leadership to m1', 'm2']);
+  test('changes the leader last, after it has transferred leadership', () => {
+    expect(order(steps())).toEqual(['m2', 'm3', 'transfer leadership to m2', 'm1']);
+    expect(order(steps({ view: { ...THREE, leader: 2n } }))).toEqual(['m1', 'm3', 'transfer leadership to m1', 'm2']);
   });
 
   test('has a check after each member', () => {
     const checks = steps().filter(({ commands }) => commands[0]?.startsWith('etcd-warden status'));
     expect(checks).toHaveLength(3);
     expect(checks[0]).toEqual({
-      title: 'continue only when all 3 members answer and one of them leads',
+      title: 'continue only when all 3 members respond and there is a leader',
       commands: ['etcd-warden status --cluster-only --endpoints http://127.0.0.1:2379'],
     });
   });
 
-  test('ends one round on all members before the next, and knows who leads then', () => {
+  test('completes one round on all members before the next, and tracks the new leader', () => {
     const rounds = [[{ flag: 'election-timeout', value: '5000' }], [{ flag: 'heartbeat-interval', value: '500' }]];
     const found = steps({ rounds, on: 'k3s' });
     expect([order(found).slice(0, 4).join(' '), order(found).slice(4).join(' ')]).toEqual([
-      'm2 m3 move the leadership to m2 m1',
-      'm1 m3 move the leadership to m1 m2',
+      'm2 m3 transfer leadership to m2 m1',
+      'm1 m3 transfer leadership to m1 m2',
     ]);
     expect(found.findLastIndex(({ title }) => title.includes('election'))).toBeLessThan(
       found.findIndex(({ title }) => title.includes('heartbeat')),
     );
   });
 
-  test('begins with a member that is down, since no other may be restarted before it is back', () => {
+  test('starts with a member that is down, because no other member may be restarted until it is back', () => {
     const view = sightOf([seen(1n), seen(2n), seen(3n, { is: 'down' }), seen(4n, { learner: true })]);
-    expect(order(steps({ view }))).toEqual(['m3', 'm4', 'm2', 'move the leadership to m2', 'm1']);
+    expect(order(steps({ view }))).toEqual(['m3', 'm4', 'm2', 'transfer leadership to m2', 'm1']);
   });
 
-  test.each([1, 2])('says that writes stop where %i voters cannot spare one', (count) => {
+  test.each([1, 2])('warns that writes stop if %i voters cannot tolerate a restart', (count) => {
     const view = sightOf([seen(1n), seen(2n)].slice(0, count));
     const restarts = steps({ view }).filter(({ title }) => title.startsWith('restart'));
     expect(restarts).toHaveLength(count);
     expect(restarts[0]!.title).toBe('restart etcd with these settings; the cluster accepts no writes until it is back');
   });
 
-  test('prints flags and variables without commands where it is unknown how etcd is started', () => {
+  test('prints flags and environment variables without commands if it is unknown how etcd is started', () => {
     const [first, second] = steps();
     expect(first!.commands).toEqual(['--quota-backend-bytes=4294967296', 'ETCD_QUOTA_BACKEND_BYTES=4294967296']);
     expect(second).toEqual({ title: 'restart etcd with these settings', where: 'm2 (10.0.0.2)', commands: [] });
   });
 
-  test('moves the leadership with the certificates of the platform', () => {
-    const move = (on: Machine['platform']) => steps({ on }).find(({ title }) => title.startsWith('move'));
+  test("transfers leadership with the platform's certificates", () => {
+    const move = (on: Machine['platform']) => steps({ on }).find(({ title }) => title.startsWith('transfer'));
     expect(move('systemd')).toEqual({
-      title: 'move the leadership to m2',
+      title: 'transfer leadership to m2',
       commands: ['etcdctl --endpoints=http://10.0.0.1:2379 move-leader 2'],
     });
     expect(move('kubeadm')!.commands).toEqual([
@@ -85,7 +85,7 @@ describe('a rolling change', () => {
     expect(steps({ on: 'kubeadm' }).at(-1)!.commands[0]).toContain('configmap kubeadm-config');
   });
 
-  test('leaves the members of OpenShift to their operator', () => {
+  test('leaves OpenShift members to the etcd operator', () => {
     expect(steps({ on: 'openshift' })).toMatchObject([{ commands: ['oc edit etcd/cluster'] }]);
   });
 

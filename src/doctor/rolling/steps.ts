@@ -1,6 +1,6 @@
 /**
- * The order of a rolling change: one member at a time, the leader last. It hands over the leadership first, because an election
- * would stop all writes for a second or more.
+ * Orders a rolling change: one member at a time, the leader last. Leadership is transferred first, because an election
+ * would block all writes for a second or more.
  */
 import { hex } from '../../etcd/ids.ts';
 import type { Member } from '../../etcd/types.ts';
@@ -39,7 +39,7 @@ export function rollingSteps(plan: RollingPlan): Step[] {
   return keepChange === undefined ? steps : [...steps, keepChange];
 }
 
-/** A member that is down comes first: no other one may be restarted before it is back. Learners do not count for the quorum. */
+/** A member that is down comes first, because no other member may be restarted until it is back. Learners do not count toward quorum. */
 function inOrder(members: readonly Member[], leader: Member | undefined): readonly Member[] {
   const rank = (member: Member): number => (member === leader ? 3 : !member.reachable ? 0 : member.learner ? 1 : 2);
   return members.toSorted((a, b) => rank(a) - rank(b));
@@ -63,14 +63,14 @@ function changeStep(member: Member, settings: readonly NewSetting[], { machine, 
 
 function checkStep(plan: RollingPlan): Step {
   const { machine, view } = plan;
-  const all = view.members.length === 1 ? 'the member answers again' : `all ${view.members.length} members answer and one of them leads`;
+  const all = view.members.length === 1 ? 'the member responds again' : `all ${view.members.length} members respond and there is a leader`;
   const { settle = '' } = TABLE[machine.platform];
   return { title: `${settle}continue only when ${all}`, commands: [wardenCommand(plan, 'status', '--cluster-only')] };
 }
 
 function handOver(leader: Member, successor: Member, plan: RollingPlan): Step {
   const words = ['move-leader', hex(successor.id)];
-  const title = `move the leadership to ${labelOf(successor)}`;
+  const title = `transfer leadership to ${labelOf(successor)}`;
   const { etcdctl } = TABLE[plan.machine.platform];
   return etcdctl === undefined
     ? { title, commands: [etcdctlCommand(plan, leader.endpoint ?? leader.clientUrls[0], ...words)] }
@@ -80,7 +80,7 @@ function handOver(leader: Member, successor: Member, plan: RollingPlan): Step {
 function settingsStep(settings: readonly NewSetting[]): Step {
   const { flags, environment } = writtenSettings(settings.map(({ flag, value }) => [flag, value]));
   return {
-    title: 'these are the new settings, as flags and as variables. Use one form: etcd does not start if it finds both',
+    title: 'these are the new settings, as flags and as environment variables. Use only one form: etcd does not start if it finds both',
     commands: [...flags, ...Object.entries(environment).map((pair) => pair.join('='))].map(quote),
   };
 }

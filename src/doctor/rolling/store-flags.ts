@@ -1,15 +1,18 @@
-/** The flags that reach the same stores without a configuration file. */
+/** Builds the flags that select the same stores without a configuration file. */
 import { flagName } from '../../config/option.ts';
 import { OPTIONS } from '../../config/options.ts';
 import type { StoreConfig } from '../../config/types.ts';
 
-/** A proxy may need a password, and comes from the environment as a rule. The rest is about speed. */
+/**
+ * The options to repeat as flags. A proxy URL may contain a password, and usually comes from the environment. The
+ * remaining options only affect performance.
+ */
 const REPEATED: ReadonlySet<string> = new Set(
   'region endpoint pathStyle caFile profile storageClass encryption kmsKeyId account accessTier clientId'.split(' '),
 );
 
 export function storeFlags(stores: readonly StoreConfig[]): string[] {
-  // Stores of one kind share their flags.
+  // Stores of the same type share their flags.
   const kinds = new Map(stores.map((store) => [store.type, store]));
   return [...stores.flatMap((store) => ['--to', addressOf(store)]), ...[...kinds.values()].flatMap(settingsOf)];
 }

@@ -1,4 +1,4 @@
-/** The work of `doctor --upgrade`. */
+/** Implements `doctor --upgrade`. */
 import { statusesOf } from '../../etcd/view.ts';
 import type { Step } from '../../step.ts';
 import { reportOf } from '../report.ts';
@@ -15,11 +15,11 @@ import { usedSettings } from './used-settings.ts';
 import { askV2Api, type V2Api } from './v2-api.ts';
 
 export interface UpgradeReport extends CheckReport {
-  /** The whole upgrade. The steps of a finding only mend that finding. */
+  /** The steps of the whole upgrade. The steps of a finding only fix that finding. */
   readonly steps: readonly Step[];
 }
 
-/** The last minor with the v2 API, and with another member list than the one in its database. */
+/** The last minor version with the v2 API, and whose effective member list is not the one in its database. */
 const LAST_WITH_V2 = 5;
 
 const NO_LISTS: StreamedLists = { stored: new Map(), auth: false, gaps: [] };
@@ -52,7 +52,8 @@ export async function examineUpgrade(scene: Scene, target: Target): Promise<Upgr
     unread: view.members.some(({ id }) => settings.get(id)?.complete !== true),
     reach: scene,
   };
-  const clear = findings.length === 0 && lists.gaps.length === 0 ? `; no reason against etcd 3.${target.minor} was found` : '';
+  const clear =
+    findings.length === 0 && lists.gaps.length === 0 ? `; nothing was found that prevents an upgrade to etcd 3.${target.minor}` : '';
   const result = stages.length === 0 ? ', so no member needs this upgrade' : `${listsText(facts)}${clear}`;
   return { ...reportOf('upgrade', { measured: `${versionsText(view)}${result}`, findings, gaps: lists.gaps }), steps: upgradeSteps(plan) };
 }
@@ -64,8 +65,8 @@ function listsText({ stored, view }: UpgradeFacts): string {
   });
   if (right.length === 0) return '';
   return right.length === view.members.length
-    ? ', and the stored member list is right'
-    : `, and the member list stored by ${namesOf(right)} is right`;
+    ? ', and the stored member list is correct'
+    : `, and the member list stored by ${namesOf(right)} is correct`;
 }
 
 async function askAll({ view, access, context }: Scene): Promise<ReadonlyMap<bigint, V2Api>> {

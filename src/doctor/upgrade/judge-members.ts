@@ -1,4 +1,4 @@
-/** Judges whether the members are fit for an upgrade: their health, their releases and the member lists that they have stored. */
+/** Evaluates whether the members are ready for an upgrade: their health, their versions and their stored member lists. */
 import { bugsOf, bugText } from '../../etcd-bugs.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/view.ts';
@@ -12,10 +12,10 @@ export function judgeHealth({ members, quorum, alarms }: ClusterView): Finding[]
     ...(quorum ? [] : ['the cluster has no quorum']),
     ...members.flatMap((member) => {
       if (!member.started) return [`${labelOf(member)} was added, but never started`];
-      if (!member.reachable) return [`${labelOf(member)} does not answer: ${member.error?.message ?? 'no answer'}`];
-      return member.learner || member.readMs !== undefined || !quorum ? [] : [`no read through ${labelOf(member)} succeeds`];
+      if (!member.reachable) return [`${labelOf(member)} does not respond: ${member.error?.message ?? 'no response'}`];
+      return member.learner || member.readMs !== undefined || !quorum ? [] : [`reads through ${labelOf(member)} fail`];
     }),
-    ...new Set(alarms.map(({ type }) => `the ${type} alarm is armed`)),
+    ...new Set(alarms.map(({ type }) => `the ${type} alarm is active`)),
   ];
   const [measured, ...evidence] = ill;
   return measured === undefined ? [] : [{ code: 'not-ready-for-upgrade', measured, evidence }];
@@ -47,7 +47,7 @@ export function judgeReleases({ view, target }: UpgradeFacts): Finding[] {
   return [...findings, ...judgeTarget(target)];
 }
 
-/** One finding for each release that runs, and can lose data. */
+/** Returns one finding for each running release that can lose data. */
 export function judgeRunning({ members }: Pick<ClusterView, 'members'>): Finding[] {
   return Array.from(byVersion(members), ([version, group]): Finding[] => {
     const [measured, ...evidence] = bugsOf(version).flatMap((bug) => (bug.affects.data === undefined ? [] : [bugText(bug, version)]));
@@ -73,7 +73,7 @@ interface Late {
 function updateFirst(minor: number, late: readonly Late[]): Finding {
   const { version } = late.reduce((oldest, one) => (patchOf(one) < patchOf(oldest) ? one : oldest));
   const bugs = bugsOf(version).filter(({ affects }) => affects.upgrade !== undefined || affects.promotion === 'avoid');
-  const [first = `etcd's upgrade guide does not allow etcd ${version} before etcd 3.${minor + 1}`, ...others] = bugs.map((bug) =>
+  const [first = `etcd's upgrade guide does not allow upgrading from etcd ${version} to etcd 3.${minor + 1}`, ...others] = bugs.map((bug) =>
     bugText(bug, version),
   );
   return {
@@ -81,7 +81,7 @@ function updateFirst(minor: number, late: readonly Late[]): Finding {
     subject: namesOf(late.map(({ member }) => member)),
     measured: first,
     evidence: others,
-    remedy: `update all members to etcd ${soundRelease(minor)} or later before the first one gets etcd 3.${minor + 1}`,
+    remedy: `update all members to etcd ${soundRelease(minor)} or later before upgrading any of them to etcd 3.${minor + 1}`,
   };
 }
 
@@ -89,7 +89,7 @@ function patchOf({ version }: Late): number {
   return releaseOf(version)?.patch ?? 0;
 }
 
-/** Only bugs that a later patch release fixes: there is no choice about the others. */
+/** Reports only bugs that a later patch release fixes, because the others cannot be avoided. */
 function judgeTarget({ minor, patch }: UpgradeFacts['target']): Finding[] {
   if (patch === undefined) return [];
   const version = `3.${minor}.${patch}`;
@@ -105,7 +105,7 @@ function isAfter(fixed: string, patch: number): boolean {
   return (releaseOf(fixed)?.patch ?? 0) > patch;
 }
 
-/** One finding for each member that would change, with the databases that have it wrong. */
+/** Returns one finding for each member that would change, with the databases that list it incorrectly. */
 export function judgeStored({ view, stored }: UpgradeFacts): Finding[] {
   const findings: Finding[] = [];
   for (const [code, field, text] of [
@@ -127,24 +127,24 @@ export function judgeStored({ view, stored }: UpgradeFacts): Finding[] {
   return findings;
 }
 
-/** A new member often has the name of the removed one. */
+/** Includes the ID, because a new member often has the name of the removed one. */
 export function nameAndId({ name, id }: NamedMember): string {
   return name === id ? id : `${name} (${id})`;
 }
 
-/** etcd 3.5.26 and later repair the list shortly after they start, when they publish their addresses. */
+/** etcd 3.5.26 and later repair the list shortly after startup, when they publish their addresses. */
 function repairOf(holders: readonly Member[]): string {
   const old = holders.filter(({ status }) => (releaseOf(status?.version ?? '')?.minor ?? 0) < 5 || mustUpdateFirst(status?.version ?? ''));
   return old.length > 0
-    ? `update all members to etcd ${soundRelease(5)} or later before the first one gets etcd 3.6: this release corrects its database when it starts`
-    : `restart ${namesOf(holders)}, one at a time: this release of etcd corrects its database when it starts`;
+    ? `update all members to etcd ${soundRelease(5)} or later before upgrading any of them to etcd 3.6: that release corrects its database at startup`
+    : `restart ${namesOf(holders)}, one at a time: this etcd release corrects its database at startup`;
 }
 
-/** For example `m1 runs etcd 3.5.35, m2 and m3 run etcd 3.6.16`. */
+/** Returns a summary such as `m1 runs etcd 3.5.35, m2 and m3 run etcd 3.6.16`. */
 export function versionsText({ members }: Pick<ClusterView, 'members'>): string {
   const groups = byVersion(members);
   const [only, another] = groups.keys();
-  if (only === undefined) return 'no member tells its release';
+  if (only === undefined) return 'no member reports its version';
   if (another === undefined && members.every(({ reachable }) => reachable))
     return members.length === 1 ? `the member runs etcd ${only}` : `all members run etcd ${only}`;
   return Array.from(groups, ([version, group]) => `${namesOf(group)} ${group.length === 1 ? 'runs' : 'run'} etcd ${version}`).join(', ');

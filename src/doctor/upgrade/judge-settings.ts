@@ -1,4 +1,4 @@
-/** Judges what the members use today and a later release no longer has: settings, the v2 API, a form of passwords. */
+/** Evaluates what the members use today and a later release removes: settings, the v2 API and a password format. */
 import type { Member } from '../../etcd/types.ts';
 import { type Setting, variableOf } from '../../platform/settings.ts';
 import { command } from '../../restore/plan/shell.ts';
@@ -29,13 +29,16 @@ export function judgeSettings({ view, target, settings }: UpgradeFacts): Finding
     return {
       code: isRefused(used, removed) ? 'setting-refused' : 'setting-ignored',
       subject: written,
-      measured: `${namesOf(members)} ${members.length === 1 ? 'uses' : 'use'} ${written}${values}, which etcd 3.${minor} does not have`,
-      remedy: `${instead === undefined ? 'remove it' : `write ${writtenAs(instead, used.source)} instead`} when you install etcd 3.${minor}`,
+      measured: `${namesOf(members)} ${members.length === 1 ? 'uses' : 'use'} ${written}${values}, which etcd 3.${minor} no longer supports`,
+      remedy: `${instead === undefined ? 'remove it' : `use ${writtenAs(instead, used.source)} instead`} when you install etcd 3.${minor}`,
     };
   });
 }
 
-/** etcd ignores unknown variables and unknown lines of its file, but no wrong value of a known variable. */
+/**
+ * etcd ignores unknown environment variables and unknown keys in its configuration file, but rejects an invalid value
+ * of a known variable.
+ */
 function isRefused({ source }: Setting, { value, refusedInFile }: RemovedSetting): boolean {
   return source === 'flag' || refusedInFile === true || (source === 'variable' && value !== undefined);
 }
@@ -52,19 +55,19 @@ export function judgeV2({ view, v2, target, settings }: UpgradeFacts): Finding[]
   if (serving.length === 0 || target.minor < 6) return [];
   const entries = Math.max(...serving.map(({ id }) => v2.get(id)?.entries ?? 0));
   const content = serving.some(({ id }) => v2.get(id)?.entries === undefined)
-    ? 'its data cannot be read without a login'
+    ? 'its data cannot be read without authentication'
     : entries === 0
       ? 'it shows no keys'
-      : `it has ${entries} ${entries === 1 ? 'entry' : 'entries'} at its top`;
-  // Another folder would look clean.
+      : `it has ${entries} top-level ${entries === 1 ? 'entry' : 'entries'}`;
+  // Use the real data directory, because a different directory would pass the check.
   const folders = new Set(serving.map(({ id }) => settings.get(id)?.settings.find(({ name }) => name === 'data-dir')?.value ?? 'DATA_DIR'));
   return [
     {
       code: 'v2-api-used',
-      measured: `${namesOf(serving)} ${serving.length === 1 ? 'answers' : 'answer'} requests of the v2 API; ${content}`,
+      measured: `${namesOf(serving)} ${serving.length === 1 ? 'serves' : 'serve'} the v2 API; ${content}`,
       steps: [
         {
-          title: `on each member, stop etcd and look for data of the v2 API, with the etcdutl of etcd ${soundRelease(5)} or later`,
+          title: `on each member, stop etcd and check for v2 data with etcdutl ${soundRelease(5)} or later`,
           commands: Array.from(folders, (folder) => command('etcdutl', 'check', 'v2store', '--data-dir', folder)),
         },
       ],
@@ -78,8 +81,8 @@ export function judgeAuth({ view, auth, target }: UpgradeFacts): Finding[] {
   return [
     {
       code: 'passwords-at-risk',
-      measured: `authentication is on, and ${namesOf(old)} ${old.length === 1 ? 'runs' : 'run'} etcd 3.4 or older`,
-      evidence: ["etcd's upgrade guide supports this upgrade member by member only without authentication"],
+      measured: `authentication is enabled, and ${namesOf(old)} ${old.length === 1 ? 'runs' : 'run'} etcd 3.4 or older`,
+      evidence: ["etcd's upgrade guide supports a rolling upgrade from this release only with authentication disabled"],
     },
   ];
 }

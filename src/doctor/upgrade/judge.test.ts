@@ -11,7 +11,7 @@ import { stagesOf, upgradeSteps } from './steps.ts';
 import type { UpgradeFacts } from './types.ts';
 import type { Setting } from '../../platform/settings.ts';
 
-/** m1 leads. */
+/** m1 is the leader. */
 const viewOf = (...versions: readonly (string | Told)[]) =>
   sightOf(versions.map((told, index) => seen(BigInt(index + 1), typeof told === 'string' ? { version: told } : told)));
 
@@ -38,36 +38,36 @@ describe('releases', () => {
     expect(codes(judgeReleases(factsOf(target, versions)))).toEqual(expected);
   });
 
-  test('a stop on the way names the oldest release, its bugs and where to go first', () => {
+  test('a required intermediate update names the oldest release, its bugs and the release to install first', () => {
     const [finding] = judgeReleases(factsOf('3.6', ['3.5.20', '3.5.9', '3.5.35']));
     expect(finding).toMatchObject({
       subject: 'm1 and m2',
       measured: expect.stringMatching(/^etcd 3\.5\.9 .*#20967, fixed in 3\.5\.26/),
       evidence: [expect.stringContaining('#19557')],
-      remedy: 'update all members to etcd 3.5.32 or later before the first one gets etcd 3.6',
+      remedy: 'update all members to etcd 3.5.32 or later before upgrading any of them to etcd 3.6',
     });
     const [guide] = judgeReleases(factsOf('3.7', ['3.6.10']));
-    expect(guide?.measured).toBe("etcd's upgrade guide does not allow etcd 3.6.10 before etcd 3.7");
+    expect(guide?.measured).toBe("etcd's upgrade guide does not allow upgrading from etcd 3.6.10 to etcd 3.7");
   });
 
-  test('only releases that lose data are reported when they run', () => {
+  test('running releases are reported only if they lose data', () => {
     expect(judgeRunning(viewOf('3.4.45', '3.5.6', '3.5.20', '3.6.0', '3.7.3'))).toEqual([]);
     expect(judgeRunning(viewOf('3.5.2', '3.5.35', '3.5.2'))).toMatchObject([{ subject: 'm1 and m3', evidence: [expect.any(String)] }]);
   });
 
-  test('are told in few words', () => {
+  test('are summarized briefly', () => {
     expect(versionsText(viewOf('3.6.16', '3.5.35', '3.6.16'))).toBe('m1 and m3 run etcd 3.6.16, m2 runs etcd 3.5.35');
     expect(versionsText(viewOf('3.6.16', { is: 'down' }, '3.6.16'))).toBe('m1 and m3 run etcd 3.6.16');
     expect(versionsText(viewOf('3.6.16', '3.6.16'))).toBe('all members run etcd 3.6.16');
   });
 });
 
-test('an ill cluster is not ready, and says what is wrong', () => {
+test('an unhealthy cluster is not ready, and the finding states why', () => {
   expect(judgeHealth(viewOf('3.5.35', '3.5.35', { learner: true }))).toEqual([]);
   const [finding] = judgeHealth(viewOf('3.5.35', { is: 'down' }, { is: 'deaf' }, { is: 'unstarted' }, '3.5.35', '3.5.35', '3.5.35'));
   expect([finding?.measured, ...(finding?.evidence ?? [])]).toEqual([
-    'm2 does not answer: m2 is down',
-    'no read through m3 succeeds',
+    'm2 does not respond: m2 is down',
+    'reads through m3 fail',
     '4 was added, but never started',
   ]);
 });
@@ -76,7 +76,7 @@ describe('stored member lists', () => {
   const wrong = { returning: [{ id: 'abc', name: 'm1' }], demoted: [{ id: '2', name: 'm2' }] };
   const right = { returning: [], demoted: [] };
 
-  test('give one finding for each member, with the databases that have it wrong', () => {
+  test('yield one finding for each member, with the databases that list it incorrectly', () => {
     const stored = new Map([
       [1n, wrong],
       [2n, right],
@@ -105,10 +105,10 @@ describe('settings', () => {
   const using = (...settings: Setting[]) => ({ settings: new Map([[1n, { settings, complete: true }]]) });
 
   test.each<[string, Setting['source'], string, string, string, string]>([
-    ['debug', 'flag', 'true', '3.5', 'setting-refused', 'write --log-level=debug instead when you install etcd 3.5'],
-    ['debug', 'variable', 'true', '3.5', 'setting-ignored', 'write ETCD_LOG_LEVEL=debug instead when you install etcd 3.5'],
-    ['log-output', 'file', 'x', '3.5', 'setting-ignored', 'write log-outputs instead when you install etcd 3.5'],
-    ['logger', 'file', 'capnslog', '3.5', 'setting-refused', 'write logger: zap instead when you install etcd 3.5'],
+    ['debug', 'flag', 'true', '3.5', 'setting-refused', 'use --log-level=debug instead when you install etcd 3.5'],
+    ['debug', 'variable', 'true', '3.5', 'setting-ignored', 'use ETCD_LOG_LEVEL=debug instead when you install etcd 3.5'],
+    ['log-output', 'file', 'x', '3.5', 'setting-ignored', 'use log-outputs instead when you install etcd 3.5'],
+    ['logger', 'file', 'capnslog', '3.5', 'setting-refused', 'use logger: zap instead when you install etcd 3.5'],
     ['enable-v2', 'flag', 'false', '3.6', 'setting-refused', 'remove it when you install etcd 3.6'],
     ['v2-deprecation', 'variable', 'not-yet', '3.6', 'setting-refused', 'remove it when you install etcd 3.6'],
     [
@@ -117,9 +117,9 @@ describe('settings', () => {
       '1h',
       '3.7',
       'setting-refused',
-      'write --corrupt-check-time instead when you install etcd 3.7',
+      'use --corrupt-check-time instead when you install etcd 3.7',
     ],
-  ])('%s as a %s with %s, on the way to %s: %s', (name, source, value, target, code, remedy) => {
+  ])('%s as a %s with %s, when upgrading to %s: %s', (name, source, value, target, code, remedy) => {
     const facts = factsOf(target, ['3.4.45'], using({ name, value, source }));
     expect(judgeSettings(facts)).toMatchObject([{ code, remedy }]);
   });
@@ -136,7 +136,7 @@ describe('settings', () => {
 test('the v2 API and passwords matter only where a release drops them', () => {
   const v2 = new Map([[2n, { entries: 1 }]]);
   expect(judgeV2(factsOf('3.5', ['3.4.45', '3.4.45'], { v2 }))).toEqual([]);
-  expect(judgeV2(factsOf('3.6', ['3.5.35', '3.5.35'], { v2 }))[0]?.measured).toMatch(/^m2 answers requests of the v2 API; it has 1 entry/);
+  expect(judgeV2(factsOf('3.6', ['3.5.35', '3.5.35'], { v2 }))[0]?.measured).toMatch(/^m2 serves the v2 API; it has 1 top-level entry/);
   expect(codes(judgeAuth(factsOf('3.6', ['3.4.45', '3.5.35'], { auth: true })))).toEqual(['passwords-at-risk']);
   expect(judgeAuth(factsOf('3.6', ['3.5.35'], { auth: true }))).toEqual([]);
 });
@@ -148,16 +148,16 @@ describe('steps', () => {
     return upgradeSteps({ stages, platform: 'plain', from: 4, unread, reach }).map(({ title, where }) => `${title} @ ${where}`);
   }
 
-  test('begin with a backup, and take one member at a time, the leader last', () => {
+  test('start with a backup, and upgrade one member at a time, the leader last', () => {
     expect(stepsTo('3.6', ['3.5.35', '3.5.26', '3.5.35'])).toEqual([
       'take a backup @ undefined',
       ...['m2 (10.0.0.2)', 'm3 (10.0.0.3)', 'm1 (10.0.0.1)'].map(
-        (where) => `install etcd 3.6.11 or later, restart it, and continue only when all members answer @ ${where}`,
+        (where) => `install etcd 3.6.11 or later, restart it, and continue only when all members respond @ ${where}`,
       ),
     ]);
   });
 
-  test('leave out members that are there already, and add the patch releases on the way', () => {
+  test('skip members that are already upgraded, and add the intermediate patch releases', () => {
     const steps = stepsTo('3.6.14', ['3.5.35', '3.5.20', '3.6.14']);
     expect(steps.map((step) => /3\.\d\.\d+.*@ m\d/.exec(step)?.[0].replace(/,.*@/, ' @') ?? step)).toEqual([
       'take a backup @ undefined',
@@ -169,7 +169,7 @@ describe('steps', () => {
     expect(stepsTo('3.6', ['3.6.2'])).toEqual([]);
   });
 
-  test('take the backup into the stores that the doctor was given, with the flags that reach them', () => {
+  test('take the backup into the stores that the doctor was given, with their connection flags', () => {
     const s3 = { type: 's3', name: 'bucket', bucket: 'etcd-backups', prefix: 'prod', endpoint: 'https://s3.example.org' };
     const more = { pathStyle: true, encryption: 'none', proxy: 'http://user:secret@proxy:8080', retries: 3 };
     const stores = { bucket: { ...s3, ...more }, nas: { type: 'local', name: 'nas', path: '/mnt/my backups' } };
@@ -188,7 +188,7 @@ describe('steps', () => {
     expect(commandIn('/etc/etcd-warden/config.yaml', ['nas'])).toBe(plain);
   });
 
-  test('name removed settings only if those of the members are unknown', () => {
-    expect(stepsTo('3.6', ['3.5.35'], true)[1]).toMatch(/^look for these settings on all members/);
+  test("name removed settings only if the members' settings are unknown", () => {
+    expect(stepsTo('3.6', ['3.5.35'], true)[1]).toMatch(/^check for these settings on all members/);
   });
 });

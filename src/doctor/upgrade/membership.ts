@@ -1,22 +1,22 @@
 /**
- * Compares the member list in a database with the live one. etcd up to 3.5 uses another list (its v2 store),
- * and etcd 3.6 the one in the database, so an upgrade makes the differences real.
+ * Compares the member list in a database with the live list. etcd up to 3.5 uses a different list (in its v2 store),
+ * but etcd 3.6 uses the one in the database, so the differences take effect after an upgrade.
  */
 import { hex } from '../../etcd/ids.ts';
 import type { ListedMember } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/view.ts';
 import type { StoredMembership } from '../../mvcc/members.ts';
 
-/** Plain JSON, because the daemon remembers it. */
+/** This is plain JSON, because the daemon caches it. */
 export interface Differences {
-  /** Removed members that would come back. */
+  /** Removed members that would reappear. */
   readonly returning: readonly NamedMember[];
-  /** Voters that would be learners. */
+  /** Voters that would become learners. */
   readonly demoted: readonly NamedMember[];
 }
 
 export interface NamedMember {
-  /** Hex. */
+  /** The member ID in hex. */
   readonly id: string;
   readonly name: string;
 }
@@ -24,8 +24,8 @@ export interface NamedMember {
 export type Live = Pick<ListedMember, 'id' | 'learner'>;
 
 /**
- * @param lists from before and after the database was read. A difference counts only if it is in all of them:
- *   otherwise the membership changed in between
+ * @param lists the live lists from before and after the database was read. A difference counts only if all of them show
+ *   it, because otherwise the membership changed in between
  */
 export function differencesOf(stored: StoredMembership, ...lists: readonly (readonly Live[])[]): Differences {
   const roleIn = (list: readonly Live[], id: bigint): 'voter' | 'learner' | undefined => {
@@ -43,15 +43,15 @@ export function isSame({ returning, demoted }: Differences): boolean {
 }
 
 /**
- * For a backup whose time is not covered by a list from before it. Only members that the database has as
- * removed too are certain: others may have been removed or promoted since the backup.
+ * Filters the differences of a backup for which no earlier live list is known. Only members that the database also
+ * lists as removed are certain: others may have been removed or promoted since the backup.
  */
 export function certainOf(differences: Differences, { removed }: StoredMembership): Differences {
   const gone = new Set(removed.map(hex));
   return { returning: differences.returning.filter(({ id }) => gone.has(id)), demoted: [] };
 }
 
-/** Without members that have left or come since the list was compared. */
+/** Drops the differences of members that have left or joined since the list was compared. */
 export function stillTrue({ returning, demoted }: Differences, live: readonly Live[]): Differences {
   const voters = new Map(live.map(({ id, learner }) => [hex(id), !learner]));
   return { returning: returning.filter(({ id }) => !voters.has(id)), demoted: demoted.filter(({ id }) => voters.get(id) === true) };

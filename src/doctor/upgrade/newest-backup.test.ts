@@ -49,13 +49,13 @@ test('an encrypted backup without a private key raises no alarm, and is opened o
   expect(asked).toBe(before);
 });
 
-test.each(['3.4.45', '3.5.26', '3.6.0', '3.7.3'])('etcd %s is well without a look at the backups', async (version) => {
+test.each(['3.4.45', '3.5.26', '3.6.0', '3.7.3'])('etcd %s passes without reading the backups', async (version) => {
   const { scene, asked } = sceneWith(version);
   expect(await upgrade.run(scene)).toMatchObject({ verdict: 'ok', measured: `the member runs etcd ${version}` });
   expect(asked.stores).toBe(0);
 });
 
-test('a backup that cannot be read, and a memory of another shape, are gaps at most', async () => {
+test('an unreadable backup and cached state of a different shape are gaps at most', async () => {
   const learned = { upgrade: { backup: 'x', value: { returning: 'all', live: 7 } } };
   const { scene } = sceneWith('3.5.20', { memory: { learned } });
   expect(await upgrade.run(scene)).toMatchObject({

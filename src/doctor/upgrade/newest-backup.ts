@@ -1,6 +1,6 @@
 /**
- * Compares the member list in the newest backup with the live one, without a stream from a member. A backup
- * is older than the live list, so a list from before the backup tells whether a member has left since.
+ * Compares the member list in the newest backup with the live list, without streaming a snapshot from a member. A
+ * backup is older than the live list, so a list from before the backup shows whether a member has left since.
  */
 import { identityFor } from '../../archive/identity.ts';
 import { findBackup } from '../../catalog/find.ts';
@@ -15,14 +15,14 @@ import { readStoredList, type StoredList } from '../../etcd/stored-members.ts';
 
 export interface BackupLists extends Differences {
   readonly backup: string | undefined;
-  /** Why the list is not known. */
+  /** Why the list is unknown. */
   readonly gap: string | undefined;
 }
 
-/** What the daemon remembers. */
+/** The result that the daemon caches. */
 interface Learned extends Differences {
   readonly gap: string | undefined;
-  /** The live list of the last examination: whether each member is a learner, by its hex id. */
+  /** The live list from the last doctor run: whether each member is a learner, by hex member ID. */
   readonly live: Readonly<Record<string, boolean>>;
 }
 
@@ -41,7 +41,7 @@ export async function compareNewestBackup(scene: Scene): Promise<BackupLists> {
   }
   if (before !== undefined && known !== undefined && before.backup === newestBackup) return answer(before.backup, known);
   if (view.listed !== 'quorum') return { ...NOTHING, backup: undefined, gap: 'the cluster has no quorum' };
-  // The daemon knows none before its first look at the stores.
+  // The daemon knows of no backup before its first inventory of the stores.
   if (scene.by === 'schedule' && newestBackup === undefined) return { ...NOTHING, backup: undefined, gap: 'no backup is known yet' };
   try {
     const found = await newestOf(scene);
@@ -65,7 +65,7 @@ function judge(list: StoredList, { members }: ClusterView, earlier: readonly Liv
   return {
     ...certain,
     gap: isSame(certain)
-      ? `the members have changed since backup ${id}, or its member list is wrong; the next backup will tell`
+      ? `the members have changed since backup ${id}, or its member list is wrong; the next backup will show which`
       : undefined,
   };
 }
@@ -80,7 +80,7 @@ async function newestOf({ stored, view }: Scene): Promise<Backup | string> {
     : 'there is no backup of this cluster';
 }
 
-/** Reads a few pages. */
+/** Reads only a few database pages. */
 async function readBackup(backup: Backup, { cluster, stored, context: { signal } }: Scene): Promise<StoredList | string> {
   const identities = await identityFor(cluster);
   if (backup.manifest.stored.encryption === 'age' && identities === undefined)
@@ -98,7 +98,7 @@ function membersOf(live: Learned['live']): Live[] {
   return Object.entries(live).map(([id, learner]) => ({ id: BigInt(`0x${id}`), learner }));
 }
 
-/** Another version of etcd-warden may have written it. */
+/** The value may have been written by a different etcd-warden version. */
 function learnedFrom(value: unknown): Learned | undefined {
   const { returning, demoted, gap, live } = Object(value) as Readonly<Record<string, unknown>>;
   if (!isNamed(returning) || !isNamed(demoted) || typeof live !== 'object' || live === null) return undefined;

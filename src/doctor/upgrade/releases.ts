@@ -1,23 +1,23 @@
-/** Which releases of etcd an upgrade goes through. All of them have major version 3, so a minor is a number here. */
+/** The etcd releases that an upgrade goes through. All of them have major version 3, so a minor version is a plain number here. */
 import { ETCD_BUGS } from '../../etcd-bugs.ts';
 import { usageError } from '../../errors.ts';
 
 export interface Target {
   readonly minor: number;
-  /** Undefined: any patch release. */
+  /** Undefined means any patch release. */
   readonly patch: number | undefined;
 }
 
-/** The newest minor whose flags and upgrade guide are known here. */
+/** The newest minor version whose flags and upgrade guide etcd-warden knows. */
 const NEWEST_MINOR = 7;
 const OLDEST_TARGET = 4;
 
 /**
- * The oldest patch release from which the next minor may follow. 3.5.26 is the first that repairs the
- * stored member list (etcd #20995); 3.6.11 is demanded by etcd's upgrade guide for 3.7.
+ * The oldest patch release that may be upgraded to the next minor version. 3.5.26 is the first that repairs the stored
+ * member list (etcd #20995), and etcd's upgrade guide for 3.7 requires 3.6.11.
  */
 const LEAVE_FROM: Readonly<Record<number, number>> = { 5: 26, 6: 11 };
-/** Since 3.5.32, `etcdutl check v2store` finds all data of the v2 API. */
+/** Since 3.5.32, `etcdutl check v2store` finds all v2 data. */
 const ADVISED: Readonly<Record<number, number>> = { 5: 32 };
 
 /**
@@ -28,17 +28,17 @@ export function parseTarget(text: string): Target {
   const [, major, minor, patch] = /^v?(\d{1,3})\.(\d{1,3})(?:\.(\d{1,3}|x))?$/.exec(text.trim()) ?? [];
   const known = `3.${OLDEST_TARGET} to 3.${NEWEST_MINOR}`;
   if (major === undefined || minor === undefined)
-    throw usageError(`--upgrade needs a release of etcd such as 3.6, not ${JSON.stringify(text)}`, `it knows the releases ${known}`);
+    throw usageError(`--upgrade needs an etcd release such as 3.6, not ${JSON.stringify(text)}`, `the supported releases are ${known}`);
   if (major !== '3' || Number(minor) > NEWEST_MINOR || Number(minor) < OLDEST_TARGET)
     throw usageError(
-      `--upgrade ${major}.${minor}: upgrades to this release are not known here`,
-      `it knows the releases ${known}; a newer etcd-warden may know more`,
+      `--upgrade ${major}.${minor}: upgrades to this release are not supported`,
+      `the supported releases are ${known}; a newer etcd-warden may support more`,
     );
   return { minor: Number(minor), patch: patch === undefined || patch === 'x' ? undefined : Number(patch) };
 }
 
 /**
- * @param versions of the members that answer
+ * @param versions the versions of the members that respond
  * @throws WardenError `usage` for a downgrade
  */
 export function requireUpgrade(target: Target, versions: readonly string[]): void {
@@ -50,24 +50,24 @@ export function requireUpgrade(target: Target, versions: readonly string[]): voi
   if (newer === undefined) return;
   const wanted = `3.${minor}${target.patch === undefined ? '' : `.${target.patch}`}`;
   throw usageError(
-    `--upgrade ${wanted}: a member runs etcd ${newer} already, so this would be a downgrade`,
-    'for a downgrade, follow the guide of etcd: https://etcd.io/docs/latest/downgrades/',
+    `--upgrade ${wanted}: a member already runs etcd ${newer}, so this would be a downgrade`,
+    'for a downgrade, follow the etcd guide: https://etcd.io/docs/latest/downgrades/',
   );
 }
 
-/** Minor and patch of a member's version; undefined when it is unreadable. */
+/** Parses the minor and patch numbers of a member's version. Returns undefined if the version is invalid. */
 export function releaseOf(version: string): { readonly minor: number; readonly patch: number } | undefined {
   const [, minor, patch] = /^v?3\.(\d+)\.(\d+)/.exec(version) ?? [];
   return minor === undefined ? undefined : { minor: Number(minor), patch: Number(patch) };
 }
 
-/** Whether a member of this release has to be updated before the next minor. */
+/** Whether a member on this release needs a patch update before the next minor version. */
 export function mustUpdateFirst(version: string): boolean {
   const release = releaseOf(version);
   return release !== undefined && release.patch < (LEAVE_FROM[release.minor] ?? 0);
 }
 
-/** The first patch release of a minor without known bugs, from which one can go on. */
+/** Returns the first patch release of a minor version that has no known bugs and can be upgraded further. */
 export function soundRelease(minor: number): string {
   const fixes = ETCD_BUGS.flatMap(({ ranges }) => ranges.map(([, fixed]) => releaseOf(fixed)));
   const patches = fixes.flatMap((fixed) => (fixed?.minor === minor ? [fixed.patch] : []));

@@ -1,14 +1,14 @@
-/** Settings that a release of etcd no longer has, from the flag sets in the source of 3.4.45, 3.5.35, 3.6.16 and 3.7.3. */
+/** Settings that etcd releases have removed, taken from the flag sets in the source of 3.4.45, 3.5.35, 3.6.16 and 3.7.3. */
 
 export interface RemovedSetting {
   readonly flag: string;
-  /** The minor that no longer has it. */
+  /** The first minor version without the setting. */
   readonly minor: number;
-  /** Only this value was removed. */
+  /** Set if only this value was removed. */
   readonly value?: string;
-  /** etcd refuses it in a configuration file too. It ignores other unknown settings there. */
+  /** Set if etcd also rejects the setting in a configuration file, where it ignores other unknown settings. */
   readonly refusedInFile?: true;
-  /** What to write instead; undefined: remove it. */
+  /** The replacement. Undefined if the setting must just be removed. */
   readonly instead?: string;
 }
 
@@ -62,7 +62,7 @@ export const REMOVED_SETTINGS: readonly RemovedSetting[] = [
   ...Object.entries(GATES).map(([name, gate]) => ({ flag: `experimental-${name}`, minor: 7, instead: `feature-gates=${gate}=` })),
 ];
 
-/** @param from the minor that runs now */
+/** @param from the minor version that is running now */
 export function removedBetween(from: number, to: number): readonly RemovedSetting[] {
   return REMOVED_SETTINGS.filter(({ minor }) => minor > from && minor <= to);
 }

@@ -7,10 +7,10 @@ import type { Scene } from '../types.ts';
 import { mustUpdateFirst, releaseOf, soundRelease, type Target } from './releases.ts';
 import { type RemovedSetting, removedBetween } from './removed-settings.ts';
 
-/** All members that do not have this release yet get it, before the next stage begins. */
+/** All members that do not run this release yet are upgraded to it before the next stage starts. */
 export interface Stage {
   readonly minor: number;
-  /** Such as `3.5.32 or later`. */
+  /** The release to install, such as `3.5.32 or later`. */
   readonly release: string;
   readonly members: readonly Member[];
 }
@@ -39,9 +39,9 @@ export function stagesOf({ members, leader }: Pick<Scene['view'], 'members' | 'l
 export interface UpgradePlan {
   readonly stages: readonly Stage[];
   readonly platform: Machine['platform'];
-  /** The oldest minor that runs. */
+  /** The oldest minor version that is running. */
   readonly from: number;
-  /** The settings of some members are unknown. */
+  /** Whether the settings of some members are unknown. */
   readonly unread: boolean;
   readonly reach: Reach;
 }
@@ -55,12 +55,12 @@ export function upgradeSteps({ stages, platform, from, unread, reach }: UpgradeP
     before = minor;
     if (removed.length > 0)
       steps.push({
-        title: `look for these settings on all members, and remove them as you install etcd 3.${minor}: it does not start with them`,
+        title: `check for these settings on all members, and remove them as you install etcd 3.${minor}: it does not start with them`,
         commands: patternsOf(removed),
       });
     for (const member of members)
       steps.push({
-        title: `${TABLE[platform].install(release)}, and continue only when all members answer`,
+        title: `${TABLE[platform].install(release)}, and continue only when all members respond`,
         where: placeOf(member),
         commands: [wardenCommand(reach, 'status', '--cluster-only')],
       });
@@ -76,7 +76,7 @@ function backupCommand(reach: Reach): string {
   return wardenCommand(reach, 'backup', '--label', 'before-upgrade', ...to);
 }
 
-/** Families of flags as one line. etcd 3.7 has no experimental flags at all. */
+/** Collapses each family of flags into one pattern. etcd 3.7 has no experimental flags at all. */
 function patternsOf(removed: readonly RemovedSetting[]): string[] {
   const patterns = removed.map(({ flag, minor, value }) => {
     if (minor >= 7 && flag.startsWith('experimental-')) return '--experimental-*';

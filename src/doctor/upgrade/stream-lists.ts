@@ -1,4 +1,4 @@
-/** Reads the stored member lists of all members, one after the other, from the beginning of a snapshot. */
+/** Reads the stored member list of each member in turn, from the start of a snapshot stream. */
 import { formatBytes } from '../../config/units.ts';
 import { asError } from '../../errors.ts';
 import { withClusterLock } from '../../etcd/cluster-lock.ts';
@@ -19,7 +19,7 @@ export interface StreamedLists {
 
 const PROGRESS_MS = 250;
 
-/** Since this minor, the live member list is the stored one. */
+/** Since this minor version, the live member list is the stored one. */
 const SAME_LIST_SINCE = 6;
 
 /** @throws only when the signal aborts */
@@ -35,7 +35,7 @@ export async function streamLists(scene: Scene): Promise<StreamedLists> {
     else if (source !== undefined) sources.push(source);
   }
   if (sources.length === 0) return { stored, auth, gaps };
-  // Without a majority, the live list may be an old one.
+  // Without quorum, the live list may be stale.
   if (view.listed !== 'quorum') return { stored, auth, gaps: [...gaps, 'the member lists in the databases: the cluster has no quorum'] };
   const sizes = sources.map(({ member, status }) => `${formatBytes(status.dbSize)} from ${labelOf(member)}`).join(', then up to ');
   context.progress({ step: 'announce', message: `reading up to ${sizes}, for the member list in each database`, finished: true });
@@ -43,7 +43,7 @@ export async function streamLists(scene: Scene): Promise<StreamedLists> {
   const { logger } = context;
   const coordination = cluster.coordinate ? openCoordination(access, { keyPrefix, clusterId: view.clusterId, logger }) : undefined;
   try {
-    // A defragmentation would freeze its member until the snapshot ends.
+    // A defragmentation would block its member until the snapshot is finished.
     const options = { work: 'proof', purpose: `doctor --upgrade of ${name}`, keyPrefix, logger } as const;
     await withClusterLock(coordination, options, context.signal, async (lock) => {
       lock.requireCluster(view.clusterId);
@@ -73,13 +73,13 @@ interface Source {
   readonly status: MemberStatus;
 }
 
-/** @returns a reason if the list cannot be read, undefined if there is no need */
+/** @returns the reason if the list cannot be read, or undefined if it need not be read */
 function sourceOf(member: Member): Source | string | undefined {
   const { status } = member;
-  if (status === undefined) return 'it does not answer';
+  if (status === undefined) return 'it does not respond';
   if ((releaseOf(status.version)?.minor ?? 0) >= SAME_LIST_SINCE) return undefined;
   if (status.role === 'learner') return 'it is a learner';
-  if (status.balanced === true) return `${status.endpoint} is a load balancer, which may lead to another member`;
+  if (status.balanced === true) return `${status.endpoint} is a load balancer, which may route to a different member`;
   return { member, status };
 }
 
@@ -100,7 +100,7 @@ async function readOne(
     const list = await streamStoredList(client, { signal, maxRate: cluster.backup.maxRate, onProgress });
     const differences = differencesOf(list, view.members);
     if (isSame(differences)) return { differences, auth: list.auth };
-    // The membership may have changed since the look at the cluster.
+    // The membership may have changed since the cluster was probed.
     const { members } = await client.memberList({ signal });
     return { differences: differencesOf(list, view.members, members), auth: list.auth };
   } finally {

@@ -4,11 +4,11 @@ import type { Target } from './releases.ts';
 import type { UsedSettings } from '../../platform/settings.ts';
 import type { V2Api } from './v2-api.ts';
 
-/** What `--upgrade` measured, for the judgement. Maps are by the id of the member. */
+/** What `--upgrade` measured, as input for the evaluation. The maps are keyed by member ID. */
 export interface UpgradeFacts {
   readonly view: ClusterView;
   readonly target: Target;
-  /** Of the members whose database was read. */
+  /** Contains only the members whose database was read. */
   readonly stored: ReadonlyMap<bigint, Differences>;
   readonly settings: ReadonlyMap<bigint, UsedSettings>;
   readonly v2: ReadonlyMap<bigint, V2Api>;

@@ -20,7 +20,7 @@ async function found(): Promise<string[] | undefined> {
   return used?.settings.map(({ name, value, source }) => `${source} ${name}=${value}`);
 }
 
-test('flags are read in all forms, and variables beside them', async () => {
+test('flags are read in all forms, along with environment variables', async () => {
   processWith(['/usr/bin/etcd', ...OWN, '-debug', '--enable-v2=false'], ['PATH=/bin', 'ETCD_LOG_OUTPUT=stderr']);
   expect(await found()).toEqual([
     'flag name=m1',
@@ -31,7 +31,7 @@ test('flags are read in all forms, and variables beside them', async () => {
   ]);
 });
 
-test('the configuration file is found in the folder of the process', async () => {
+test('the configuration file is found in the working directory of the process', async () => {
   const content = `name: 'm1' # ours\nadvertise-client-urls: http://10.0.0.1:2379\nenable-v2: true\npeer-transport-security:\n  debug: 1\n`;
   processWith(['etcd', '--config-file', 'etcd.yaml'], ['ETCD_DEBUG=1'], { 'etcd.yaml': content });
   expect(await found()).toEqual([
@@ -43,14 +43,14 @@ test('the configuration file is found in the folder of the process', async () =>
   ]);
 });
 
-test('an environment of another user leaves the settings incomplete', async () => {
+test("the settings are incomplete if another user's environment cannot be read", async () => {
   processWith(['etcd', ...OWN]);
   expect((await usedSettings(MEMBERS, proc)).get(1n)?.complete).toBe(false);
 });
 
 test.each([
-  ['another program', ['/bin/vi', 'etcd', ...OWN]],
-  ['a member of the same name in another cluster', ['etcd', '--name=m1', '--advertise-client-urls=http://10.0.9.9:2379']],
+  ['a different binary', ['/bin/vi', 'etcd', ...OWN]],
+  ['a member with the same name in a different cluster', ['etcd', '--name=m1', '--advertise-client-urls=http://10.0.9.9:2379']],
   ['a member with the defaults', ['etcd']],
 ])('%s does not count', async (_, words) => {
   processWith(words, []);

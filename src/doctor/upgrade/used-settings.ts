@@ -1,9 +1,9 @@
-/** The settings of the members that run on this machine. */
+/** Reads the settings of the members that run on this host. */
 import type { ListedMember } from '../../etcd/types.ts';
 import { etcdProcesses } from '../../platform/etcd-processes.ts';
 import { type UsedSettings, valueOf } from '../../platform/settings.ts';
 
-/** @returns by the id of the member; members of other machines are missing */
+/** @returns the settings by member ID, without members on other hosts */
 export async function usedSettings(
   members: readonly Pick<ListedMember, 'id' | 'name' | 'clientUrls'>[],
   root?: string,
@@ -16,7 +16,7 @@ export async function usedSettings(
   return found;
 }
 
-/** Another cluster on this machine can have members of the same name, but not with the same address. */
+/** A different cluster on this host can have members with the same name, but not with the same address. */
 function belongsTo(settings: UsedSettings, { name, clientUrls }: Pick<ListedMember, 'name' | 'clientUrls'>): boolean {
   if ((valueOf(settings, 'name') ?? 'default') !== name) return false;
   const advertised = (valueOf(settings, 'advertise-client-urls') ?? 'http://localhost:2379').split(',');

@@ -1,22 +1,22 @@
-/** Asks a member of etcd 3.4 or 3.5 whether it serves the v2 API. Without `--enable-v2` it answers 404. */
+/** Checks whether an etcd 3.4 or 3.5 member serves the v2 API. Without `--enable-v2`, it responds with 404. */
 import type { IncomingMessage } from 'node:http';
 import { credentialsOf } from '../../etcd/credentials.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 
 const TIMEOUT_MS = 5_000;
-/** The answer names the keys of the first level, with their values. */
+/** The response lists the top-level keys with their values. */
 const MAX_LENGTH = 4 * 2 ** 20;
 
 export interface V2Api {
-  /** Keys and folders of the first level; undefined if the API does not show them. */
+  /** The number of top-level keys and directories. Undefined if the API does not show them. */
   readonly entries: number | undefined;
 }
 
-/** @returns undefined if the API is off, or the member does not answer */
+/** @returns undefined if the API is disabled, or the member does not respond */
 export async function askV2Api(access: ClusterAccess, endpoint: string, signal: AbortSignal): Promise<V2Api | undefined> {
   const address = credentialsOf(access).parse(endpoint);
   const options = { agent: false, signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]) } as const;
-  // An import of node:http would also load fetch, which takes 70 ms.
+  // Importing node:http would also load fetch, which takes 70 ms.
   const { request: send } = process.getBuiltinModule(address.secure ? 'node:https' : 'node:http');
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
   try {
@@ -35,7 +35,7 @@ export async function askV2Api(access: ClusterAccess, endpoint: string, signal: 
 }
 
 async function readAnswer(response: IncomingMessage): Promise<V2Api | undefined> {
-  // Authentication of the v2 API answers 401.
+  // With authentication enabled, the v2 API responds with 401.
   if (response.statusCode === 401) return { entries: undefined };
   if (response.statusCode !== 200) return undefined;
   let body = '';
