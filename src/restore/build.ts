@@ -1,6 +1,6 @@
 /**
- * Builds the data directories of one or more members on this machine. The backup is read once. No directory moves to its
- * final place before all of them are complete and synced.
+ * Builds the data directories of one or more members on this host. The backup is read once. No directory moves to its
+ * final path before all of them are complete and synced.
  */
 import { constants } from 'node:fs';
 import { copyFile } from 'node:fs/promises';
@@ -22,7 +22,7 @@ import { usageError } from './errors.ts';
 import type { BuildRequest, BuildResult, BuiltDatabase, RestoreContext } from './types.ts';
 
 /**
- * A failure puts all directories back as they were, and removes the new files.
+ * On failure, rolls back all directories and removes the new files.
  * @throws WardenError `usage` for an unknown member; `refused` and `disk-full` before anything is written
  */
 export async function buildMembers(request: BuildRequest, context: RestoreContext): Promise<BuildResult> {
@@ -57,28 +57,28 @@ export async function buildMembers(request: BuildRequest, context: RestoreContex
     };
   } finally {
     for (const staging of stagings)
-      // A failure here does not change the result. The next restore to the same place removes the folder.
+      // A failure here does not change the result. The next restore to the same path removes the staging directory.
       await removeStaging(staging).catch((error: unknown) => {
-        logger.warn({ err: error, path: staging.folder }, 'could not remove the folder in which the restore was built');
+        logger.warn({ err: error, path: staging.folder }, 'could not remove the staging directory of the restore');
       });
   }
 }
 
 function requireMembers({ targets, cluster }: BuildRequest): void {
-  if (targets.length === 0) throw usageError('no member to restore was named', 'name one with --member');
+  if (targets.length === 0) throw usageError('no member to restore was specified', 'specify one with --member');
   const names = cluster.members.map(({ name }) => name);
   for (const [index, { member }] of targets.entries()) {
     if (!names.includes(member))
-      throw usageError(`the initial cluster has no member ${JSON.stringify(member)}`, `it has ${names.join(', ')}`);
+      throw usageError(`the initial cluster has no member ${JSON.stringify(member)}`, `its members are ${names.join(', ')}`);
     if (targets.findIndex((other) => other.member === member) !== index)
       throw usageError(
-        `member ${member} was named twice`,
-        'name each member once: two directories of one member must never run at the same time',
+        `member ${member} was specified twice`,
+        'specify each member once: two data directories of the same member must never be in use at the same time',
       );
   }
 }
 
-/** Finds the directories of all targets, and removes what a killed restore left there. */
+/** Resolves the directories of all targets, and removes the files that a killed restore left there. */
 async function clearPlaces({ targets }: BuildRequest, { logger }: RestoreContext): Promise<readonly Place[]> {
   const places: Place[] = [];
   for (const target of targets) {
@@ -92,7 +92,7 @@ async function clearPlaces({ targets }: BuildRequest, { logger }: RestoreContext
   return places;
 }
 
-/** etcdutl needs twice the room, for the plain file that it reads. Without that room, the native builder does the work. */
+/** etcdutl needs twice the space, because it reads a plain snapshot file. Without that space, the native builder is used. */
 async function checkRoom(
   places: readonly Place[],
   preferred: ChosenBuilder,
@@ -107,7 +107,7 @@ async function checkRoom(
     const full = error instanceof WardenError && error.code === 'disk-full';
     if (!full || preferred.name === 'native' || builder === 'etcdutl') throw error;
     await checkPlaces(places, options);
-    return { name: 'native', reason: 'the disk has no room for the plain file that etcdutl reads', program: undefined };
+    return { name: 'native', reason: 'not enough disk space for the plain snapshot file that etcdutl reads', program: undefined };
   }
 }
 
@@ -124,7 +124,7 @@ async function buildFirst(
   return { database, builder: { name: 'native', reason: built } };
 }
 
-/** @returns the reason if the native builder must do the work. A user who asked for etcdutl gets an error instead */
+/** @returns the reason if the native builder must take over. If the user requested etcdutl, throws instead */
 async function tryTool(request: BuildRequest, program: string, staging: Staging, context: RestoreContext): Promise<BuiltDatabase | string> {
   const required = request.builder === 'etcdutl';
   try {
@@ -132,14 +132,14 @@ async function tryTool(request: BuildRequest, program: string, staging: Staging,
     if (required && typeof built === 'string') throw cannotBuild(built);
     return built;
   } catch (error) {
-    // A bad backup would fail natively too.
+    // Fall back only if etcdutl itself failed: a damaged backup would also fail with the native builder.
     const ofTool = error instanceof WardenError && (error.code === 'failed' || error.code === 'timeout');
     if (required || !ofTool || context.signal.aborted) throw error;
     return error.message;
   }
 }
 
-/** All members start from the same bytes. Some file systems share them, so that the copies need no room at first. */
+/** All members start from the same bytes. File systems with reflinks share them, so the copies initially use no space. */
 async function copyDatabase([first, ...others]: readonly Staging[], bytes: number, { signal, progress }: RestoreContext): Promise<void> {
   for (const { database, place } of others) {
     signal.throwIfAborted();
@@ -152,7 +152,7 @@ async function copyDatabase([first, ...others]: readonly Staging[], bytes: numbe
   }
 }
 
-/** Ignores the signal: this takes only a few renames, and half of them would be useless. */
+/** Ignores the abort signal: publishing takes only a few renames, and a partial result would be useless. */
 async function publishAll(stagings: readonly Staging[], record: Buffer, { now }: RestoreContext): Promise<readonly Published[]> {
   const time = now();
   const published: Published[] = [];

@@ -21,7 +21,7 @@ interface World {
   choose(selector: BackupSelector): ChosenBackup;
 }
 
-/** Backups of these fields, oldest first, each with a check of these if any. */
+/** Seeds one backup per argument, oldest first, each with its check result if given. */
 async function world(...all: readonly (ManifestFields & { readonly check?: Partial<Check> & Pick<Check, 'kind'> })[]): Promise<World> {
   const store = memoryStore('local');
   const backups = all.map(({ check, ...fields }) => {
@@ -38,33 +38,33 @@ const eight = { time: at(8), compactRevision: '100', revision: '800' };
 const nine = { time: at(9), compactRevision: '500', revision: '900' };
 const ten = { time: at(10), compactRevision: '950', revision: '1000' };
 
-describe('what a restore starts from', () => {
-  test('--latest and `latest` take the newest verified backup, and explain why newer ones are not used', async () => {
-    const { choose, backups } = await world(eight, nine, { ...ten, check: failed }, { time: at(11), suspect: 'CORRUPT was armed' });
+describe('choosing the backup to restore', () => {
+  test('--latest and `latest` choose the newest verified backup, and explain why newer backups are not used', async () => {
+    const { choose, backups } = await world(eight, nine, { ...ten, check: failed }, { time: at(11), suspect: 'CORRUPT was active' });
     for (const wish of [{ latest: true }, { reference: 'latest' }]) {
       const chosen = choose(wish);
       expect(chosen.backup.id).toBe(backups[1]!.id);
       expect(chosen.notes).toEqual([
         `${backups[2]!.id} is newer, but its verification failed: page 7 is torn`,
-        `${backups[3]!.id} is newer, but it is suspect: CORRUPT was armed`,
+        `${backups[3]!.id} is newer, but it is suspect: CORRUPT was active`,
       ]);
       expect(offerOlder(chosen.older)).toBe(
-        `repeat the command with the id of an older backup in place of --latest or this id: ${backups[0]!.id} (${at(8)}, revision 800)`,
+        `rerun the command with the ID of an older backup instead of --latest or this ID: ${backups[0]!.id} (${at(8)}, revision 800)`,
       );
     }
   });
 
-  test('a newer backup with a changed manifest on one store is named with this reason', async () => {
+  test('a note reports a newer backup whose manifest was modified in one store', async () => {
     const stores = [memoryStore('local'), memoryStore('s3')];
     const good = seedBackup(stores, eight);
     const changed = seedBackup(stores, nine);
     stores[1]!.objects.set(keyOfManifest(changed), { body: encodeManifest({ ...changed, label: 'x' }), modified: NOW });
     const { backup, notes } = chooseBackup(await readCatalog(stores, 'prod', { signal }), { latest: true }, NOW);
     expect(backup.id).toBe(good.id);
-    expect(notes).toEqual([`${changed.id} is newer, but the stores have different manifests of it`]);
+    expect(notes).toEqual([`${changed.id} is newer, but its manifest differs between the stores`]);
   });
 
-  test('newer backups without a trusted signature are named, because the key may have been missing for days', async () => {
+  test('newer backups without a trusted signature are reported, because the key may have been missing for days', async () => {
     const store = memoryStore('local');
     const signed = seedBackup([store], eight);
     store.objects.set(keyOfManifest(signed), { body: encodeManifest(signed, ours), modified: NOW });
@@ -78,13 +78,13 @@ describe('what a restore starts from', () => {
     expect(chooseBackup(catalog, { at: '2026-11-22T09:00' }, NOW).notes.join()).not.toContain(id);
   });
 
-  test('regression: an empty store is nothing to restore, by whatever way it is asked for', async () => {
+  test('an empty store fails with nothing-found for every kind of selector', async () => {
     const { choose } = await world();
     for (const wish of [{ latest: true }, { reference: 'latest' }, { at: '2026-11-22' }, { revision: 5n }, { reference: '20261122' }])
       expect(() => choose(wish)).toThrow(expect.objectContaining({ code: 'nothing-found' }));
   });
 
-  test('without a verified backup, the error names the newest complete one', async () => {
+  test('without a verified backup, the error names the newest complete backup', async () => {
     const { choose, backups } = await world(eight, { ...nine, check: failed });
     const { choose: alone } = await world({ ...nine, check: failed });
     expect(choose({ latest: true }).backup.id).toBe(backups[0]!.id);
@@ -96,25 +96,25 @@ describe('what a restore starts from', () => {
     );
   });
 
-  test('an imported backup is used only when it is named', async () => {
+  test('an imported backup is used only when its ID is specified', async () => {
     const { choose, backups } = await world(eight, { ...nine, lineage: IMPORTED_LINEAGE });
     expect(choose({ latest: true }).backup.id).toBe(backups[0]!.id);
     expect(choose({ at: '2026-11-22T12:00' }).backup.id).toBe(backups[0]!.id);
     const named = choose({ reference: backups[1]!.id });
     expect(named).toMatchObject({
       backup: { id: backups[1]!.id },
-      notes: [`${backups[1]!.id} is used because it was named, although it was imported`],
+      notes: [`${backups[1]!.id} is used because you specified it, although it was imported`],
     });
   });
 
-  test('a note names a backup of an earlier generation', async () => {
+  test('a note reports that the backup is from an earlier generation', async () => {
     const { choose, backups } = await world(eight, { ...nine, lineage: LINEAGE_TWO });
     expect(choose({ reference: backups[0]!.id }).notes).toEqual([
-      `${backups[0]!.id} is of an earlier generation of this cluster than the newest backup, ${backups[1]!.id}`,
+      `${backups[0]!.id} is from an earlier generation of this cluster than the newest backup, ${backups[1]!.id}`,
     ]);
   });
 
-  test('it must be said what, and in one way', async () => {
+  test('exactly one selector is required', async () => {
     const { choose } = await world(eight);
     for (const wish of [{}, { reference: '2026', latest: true }, { latest: true, at: '2026-11-22' }])
       expect(() => choose(wish)).toThrow(expect.objectContaining({ code: 'usage' }));
@@ -124,7 +124,7 @@ describe('what a restore starts from', () => {
     const { catalog } = await world(eight);
     const unreachable = [{ store: 's3', error: new WardenError('store-unavailable', 'no route') }];
     expect(chooseBackup({ ...catalog, unreachable }, { latest: true }, NOW).notes).toEqual([
-      'store s3 may hold newer backups, but cannot be read: no route',
+      'store s3 may contain newer backups, but cannot be read: no route',
     ]);
     expect(() => chooseBackup({ ...catalog, backups: [], unreachable }, { latest: true }, NOW)).toThrow(
       expect.objectContaining({ hint: 'these stores cannot be read: s3 (no route)' }),
@@ -132,42 +132,42 @@ describe('what a restore starts from', () => {
   });
 });
 
-describe('a time', () => {
-  test('picks the newest not after it, and says how far that is', async () => {
+describe('choosing by time', () => {
+  test('picks the newest backup that is not after the time, and reports the gap', async () => {
     const { choose, backups } = await world(eight, nine, ten);
     const chosen = choose({ at: '2026-11-22T09:40' });
     expect(chosen.backup.id).toBe(backups[1]!.id);
     expect(chosen.asked).toEqual({ time: '2026-11-22T09:40:00.000Z', gapMs: 39 * 60_000 + 58_000 });
-    expect(chosen.notes[0]).toContain(`${backups[1]!.id} was begun 39m58s before 2026-11-22T09:40:00.000Z`);
+    expect(chosen.notes[0]).toContain(`${backups[1]!.id} was started 39m58s before 2026-11-22T09:40:00.000Z`);
     expect(choose({ reference: '2026-11-22T09:40' })).toEqual(chosen);
   });
 
-  test('regression: a backup that was begun some seconds later may have the damage, so only a note names it', async () => {
+  test('a backup that started a few seconds later may contain the damage, so it is only mentioned in a note', async () => {
     const { choose, backups } = await world(eight, nine);
     const chosen = choose({ at: '2026-11-22T09:00' });
     expect(chosen.backup.id).toBe(backups[0]!.id);
-    expect(chosen.notes[1]).toBe(`${backups[1]!.id} was begun 2s after 2026-11-22T09:00:00.000Z: name it to use it`);
+    expect(chosen.notes[1]).toBe(`${backups[1]!.id} was started 2s after 2026-11-22T09:00:00.000Z: specify its ID to use it`);
   });
 
-  test('in place of an id names the backup that was scheduled for it', async () => {
+  test('a time given instead of an ID selects the backup that was scheduled for that time', async () => {
     const { choose, backups } = await world(eight, nine);
     expect(choose({ reference: '2026-11-22T09:00' })).toMatchObject({
       backup: { id: backups[1]!.id },
       asked: { gapMs: 0 },
-      notes: [`${backups[1]!.id} was begun 2s after 2026-11-22T09:00:00.000Z, and has the changes up to then`],
+      notes: [`${backups[1]!.id} was started 2s after 2026-11-22T09:00:00.000Z, and contains the changes up to its start`],
     });
   });
 
-  test('a note offers a later backup that holds the history in between', async () => {
+  test('a note offers a later backup that contains the history in between', async () => {
     const { choose, backups } = await world(eight, nine, ten);
     expect(choose({ at: '2026-11-22T08:30' }).notes[1]).toBe(
-      `${backups[1]!.id} holds every revision from 800 to 900: \`etcd-warden restore ${backups[1]!.id} --revision N\` restores one of them`,
+      `${backups[1]!.id} contains every revision from 800 to 900: \`etcd-warden restore ${backups[1]!.id} --revision N\` restores one of them`,
     );
-    // 950 is compacted in that of ten o'clock.
+    // The 10:00 backup is compacted at revision 950.
     expect(choose({ at: '2026-11-22T09:30' }).notes).toHaveLength(1);
   });
 
-  test('before the first backup, says when that was', async () => {
+  test('for a time before the first backup, the error reports when that backup was taken', async () => {
     const { choose, backups } = await world(eight);
     expect(() => choose({ at: '2026-11-22T07:59' })).toThrow(
       expect.objectContaining({
@@ -182,18 +182,18 @@ describe('a time', () => {
     const { choose } = await world(eight);
     expect(choose({ at: '2026-11-22' })).toMatchObject({
       asked: { time: NOW.toISOString() },
-      notes: [expect.stringContaining('was begun')],
+      notes: [expect.stringContaining('was started')],
     });
   });
 
-  test('that is none is a mistake', async () => {
+  test('an invalid time is a usage error', async () => {
     const { choose } = await world(eight);
     expect(() => choose({ at: 'yesterday' })).toThrow(expect.objectContaining({ code: 'usage' }));
   });
 });
 
-describe('a revision', () => {
-  test('is looked for in the newest verified backup that holds it', async () => {
+describe('choosing by revision', () => {
+  test('picks the newest verified backup that contains the revision', async () => {
     const { choose, backups } = await world(eight, nine, ten);
     expect(choose({ revision: 700n })).toMatchObject({ backup: { id: backups[1]!.id }, revision: 700n });
     expect(choose({ revision: 500n }).backup.id).toBe(backups[1]!.id);
@@ -201,40 +201,40 @@ describe('a revision', () => {
     expect(choose({ revision: 800n, reference: backups[1]!.id }).revision).toBe(800n);
   });
 
-  test('the last one of a backup is the same as none, so that both make one cluster', async () => {
+  test("a backup's last revision is the same as no revision, so that both create the same cluster", async () => {
     const { choose } = await world(eight);
     expect(choose({ revision: 800n }).revision).toBeUndefined();
   });
 
-  test('that no backup holds is refused, and the hint names the available ranges', async () => {
+  test('a revision that no backup contains is refused, and the hint lists the available ranges', async () => {
     const { choose, backups } = await world(eight, nine, ten);
     expect(() => choose({ revision: 99n })).toThrow(
-      expect.objectContaining({ code: 'revision-compacted', hint: 'the verified backups hold revisions 100 to 900, 950 to 1000' }),
+      expect.objectContaining({ code: 'revision-compacted', hint: 'the verified backups contain revisions 100 to 900, 950 to 1000' }),
     );
     expect(() => choose({ revision: 2000n })).toThrow(expect.objectContaining({ code: 'revision-future' }));
     expect(() => choose({ reference: backups[2]!.id, revision: 940n })).toThrow(
-      expect.objectContaining({ code: 'revision-compacted', hint: expect.stringContaining('holds revisions 950 to 1000') as string }),
+      expect.objectContaining({ code: 'revision-compacted', hint: expect.stringContaining('contains revisions 950 to 1000') as string }),
     );
     expect(() => choose({ latest: true, revision: 1001n })).toThrow(expect.objectContaining({ code: 'revision-future' }));
   });
 
-  test('that only a suspect backup holds is refused, and the hint names that backup', async () => {
-    const { choose, backups } = await world({ ...eight, suspect: 'CORRUPT was armed' }, ten);
+  test('a revision that only a suspect backup contains is refused, and the hint names that backup', async () => {
+    const { choose, backups } = await world({ ...eight, suspect: 'CORRUPT was active' }, ten);
     expect(() => choose({ revision: 200n })).toThrow(
       expect.objectContaining({
-        hint: `${backups[0]!.id} holds it, but it is suspect: CORRUPT was armed: etcd-warden restore ${backups[0]!.id} --revision 200`,
+        hint: `${backups[0]!.id} contains it, but it is suspect: CORRUPT was active: etcd-warden restore ${backups[0]!.id} --revision 200`,
       }),
     );
   });
 
-  test('that two generations hold is taken from the newer, and the other one is named', async () => {
+  test('a revision that two generations contain is taken from the newer generation, and a note names the other backup', async () => {
     const { choose, backups } = await world(eight, { ...nine, lineage: LINEAGE_TWO });
     const chosen = choose({ revision: 700n });
     expect(chosen.backup.id).toBe(backups[1]!.id);
     expect(chosen.notes[0]).toContain(`revision 700 is also in ${backups[0]!.id}`);
   });
 
-  test('of a history that was never compacted reaches down to the empty store', async () => {
+  test('a history that was never compacted reaches back to the empty key space', async () => {
     const { choose, backups } = await world({ time: at(8), compactRevision: '0', revision: '5' });
     expect(choose({ revision: 1n })).toMatchObject({ backup: { id: backups[0]!.id }, revision: 1n });
   });

@@ -8,9 +8,9 @@ import { timeOfId } from '../format/ids.ts';
 import { command } from '../quote.ts';
 import { usageError } from './errors.ts';
 
-/** At most one of `reference`, `latest` and `at`. A revision can be given with each of them, or alone. */
+/** At most one of `reference`, `latest` and `at` may be set. A revision can be combined with any of them, or given alone. */
 export interface BackupSelector {
-  /** An id, the beginning of one, `latest` or a time. */
+  /** A backup ID, an ID prefix, `latest` or a time. */
   readonly reference?: string | undefined;
   readonly latest?: boolean | undefined;
   readonly at?: string | undefined;
@@ -19,12 +19,12 @@ export interface BackupSelector {
 
 export interface ChosenBackup {
   readonly backup: Backup;
-  /** Undefined = the newest one, even if the user gave its number: both commands must make the same cluster. */
+  /** Undefined means the newest revision, even if the user gave its number: both commands must create the same cluster. */
   readonly revision: bigint | undefined;
   readonly notes: readonly string[];
-  /** Backups to try if this one is bad, newest first. */
+  /** Backups to try if this backup is damaged, newest first. */
   readonly older: readonly Backup[];
-  /** The time that the user gave (RFC 3339), and how much earlier the backup was taken. */
+  /** The requested time (RFC 3339), and how much earlier the backup was taken. */
   readonly asked: { readonly time: string; readonly gapMs: number } | undefined;
 }
 
@@ -33,7 +33,7 @@ const HOUR_MS = 3_600_000;
 const SHOWN = 3;
 
 /**
- * Only a user who names a backup by its id gets one that is imported, suspect or not verified.
+ * An imported, suspect or unverified backup is chosen only if the user specifies its ID.
  * @throws WardenError `nothing-found`, `ambiguous`, `usage`, `revision-compacted`, `revision-future`
  */
 export function chooseBackup(catalog: Catalog, selector: BackupSelector, now: Date): ChosenBackup {
@@ -52,35 +52,35 @@ export function chooseBackup(catalog: Catalog, selector: BackupSelector, now: Da
   const defect = defectOf(backup);
   return defect === undefined
     ? chosen
-    : { ...chosen, notes: [`${backup.id} is used because it was named, although ${defect}`, ...chosen.notes] };
+    : { ...chosen, notes: [`${backup.id} is used because you specified it, although ${defect}`, ...chosen.notes] };
 }
 
 function requireOne({ reference, latest, at, revision }: BackupSelector): void {
   const ways = [reference !== undefined, latest === true, at !== undefined].filter(Boolean).length;
-  if (ways > 1) throw usageError('the backup is named in two ways', 'give only one of ID, --latest and --at');
+  if (ways > 1) throw usageError('the backup is specified in more than one way', 'give only one of ID, --latest and --at');
   if (ways === 0 && revision === undefined)
     throw usageError(
-      'no backup was named',
-      'give --latest, an id of `etcd-warden list`, --at TIME, --revision N, or a file such as ./snapshot.db',
+      'no backup was specified',
+      'give --latest, an ID from `etcd-warden list`, --at TIME, --revision N, or a file such as ./snapshot.db',
     );
 }
 
-/** @returns why the backup is used only when it is named; undefined for a good one */
+/** @returns why the backup is used only when specified by ID; undefined for a good backup */
 function defectOf(backup: Backup): string | undefined {
   if (isImported(backup)) return 'it was imported';
   if (backup.suspect !== undefined) return `it is suspect: ${backup.suspect}`;
   if (backup.copies.some(({ verified }) => verified)) return undefined;
-  if (backup.manifestsDiffer === true) return 'the stores have different manifests of it';
+  if (backup.manifestsDiffer === true) return 'its manifest differs between the stores';
   const failed = backup.copies.find(({ check }) => check?.outcome === 'failed')?.check;
   if (failed !== undefined) return `its verification failed${failed.reason === undefined ? '' : `: ${failed.reason}`}`;
-  return isComplete(backup) ? 'it was never verified' : 'no store has all of it';
+  return isComplete(backup) ? 'it was never verified' : 'no store has a complete copy of it';
 }
 
 export function isFit(backup: Backup): boolean {
   return defectOf(backup) === undefined;
 }
 
-/** Whether a store lists all files of the backup. They may be damaged. */
+/** Whether some store lists all files of the backup. The files may still be damaged. */
 function isComplete({ copies }: Backup): boolean {
   return copies.some(({ manifest, data }) => manifest === 'present' && data === 'present');
 }
@@ -93,17 +93,20 @@ function newestFit(catalog: Catalog, among: readonly Backup[], condition: string
     hint:
       complete === undefined
         ? whereToLook(catalog)
-        : `the newest complete backup is ${complete.id}, but ${defectOf(complete)}. Restore it by its id, or check it with \`${command('etcd-warden', 'verify', complete.id)}\``,
+        : `the newest complete backup is ${complete.id}, but ${defectOf(complete)}. Restore it by its ID, or check it with \`${command('etcd-warden', 'verify', complete.id)}\``,
   });
 }
 
 function requirePeriod(time: string): Period {
   const period = periodOf(time);
   if (period !== undefined) return period;
-  throw usageError(`--at ${JSON.stringify(time)} is not a time`, 'give a time such as 2026-11-22T10:00 (UTC) or 2026-11-22T10:00+01:00');
+  throw usageError(
+    `--at ${JSON.stringify(time)} is not a valid time`,
+    'give a time such as 2026-11-22T10:00 (UTC) or 2026-11-22T10:00+01:00',
+  );
 }
 
-/** A day means its end, or now if the day is not over. A minute or second means its beginning. */
+/** A date means the end of that day, or now if the day is not over. A minute or second means its start. */
 export function askedMs(time: string, now: Date): number {
   const { fromMs, untilMs } = requirePeriod(time);
   return Math.min(untilMs - fromMs > HOUR_MS ? untilMs - 1 : fromMs, now.getTime());
@@ -112,7 +115,7 @@ export function askedMs(time: string, now: Date): number {
 interface TimeOptions {
   readonly revision: bigint | undefined;
   readonly now: Date;
-  /** The time names a backup: `10:00` means the one that was scheduled for 10:00, which begins seconds later. */
+  /** The time identifies a backup: `10:00` means the backup that was scheduled for 10:00, which starts a few seconds later. */
   readonly named: boolean;
 }
 
@@ -127,9 +130,9 @@ function chooseByTime(catalog: Catalog, time: string, { revision, now, named }: 
   if (before.length === 0)
     throw new WardenError(
       'nothing-found',
-      `no backup of ${catalog.cluster} is as old as ${time}: the first one is of ${first.manifest.time}`,
+      `no backup of ${catalog.cluster} is as old as ${time}: the oldest backup was taken at ${first.manifest.time}`,
       {
-        hint: `that one also holds the older data, except what was changed or deleted before: ${command('etcd-warden', 'restore', first.id)}`,
+        hint: `that backup also contains the older data, except what was changed or deleted before it was taken: ${command('etcd-warden', 'restore', first.id)}`,
       },
     );
   const backup = newestFit(catalog, before, `is as old as ${time}`);
@@ -142,13 +145,16 @@ function chooseByTime(catalog: Catalog, time: string, { revision, now, named }: 
       ...own
         .filter((other) => other.doubt !== undefined && isFit(other) && (other === backup || !before.includes(other)))
         .slice(-SHOWN)
-        .map((other) => `the time of ${other.id} is doubtful (see \`etcd-warden list\`)${other === backup ? '' : ': name it to use it'}`),
+        .map(
+          (other) =>
+            `the time of ${other.id} is uncertain (see \`etcd-warden list\`)${other === backup ? '' : ': specify its ID to use it'}`,
+        ),
       backup.asOfMs > meantMs
-        ? `${backup.id} was begun ${seconds(backup.asOfMs - meantMs)} after ${asked}, and has the changes up to then`
-        : `${backup.id} was begun ${seconds(gapMs)} before ${asked}, and lacks all changes since then`,
+        ? `${backup.id} was started ${seconds(backup.asOfMs - meantMs)} after ${asked}, and contains the changes up to its start`
+        : `${backup.id} was started ${seconds(gapMs)} before ${asked}, and lacks all changes since then`,
       ...own
         .filter((other) => other.doubt === undefined && other.timeMs >= untilMs && other.timeMs < period.untilMs && isFit(other))
-        .map((other) => `${other.id} was begun ${seconds(other.timeMs - meantMs)} after ${asked}: name it to use it`),
+        .map((other) => `${other.id} was started ${seconds(other.timeMs - meantMs)} after ${asked}: specify its ID to use it`),
       ...laterHistory(own, backup, untilMs),
       ...newerUnsigned(catalog, backup, untilMs),
       ...chosen.notes,
@@ -157,32 +163,32 @@ function chooseByTime(catalog: Catalog, time: string, { revision, now, named }: 
   };
 }
 
-/** Perhaps the key could not be read for some days. Then the newest data is in backups without a signature. */
+/** The signing key may have been unreadable for days. In that case the newest data is in unsigned backups. */
 function newerUnsigned(catalog: Catalog, { timeMs }: Pick<Backup, 'timeMs'>, untilMs = Infinity): string[] {
   const newer = unsignedBackups(catalog).filter((id) => timeOfId(id)! > timeMs && timeOfId(id)! < untilMs);
   return newer
     .slice(-SHOWN)
-    .map((id) => `${id} is newer, but no trusted key has signed it. If it is yours, restore it by this id with --accept-unsigned`);
+    .map((id) => `${id} is newer, but no trusted key has signed it. If it is yours, restore it by this ID with --accept-unsigned`);
 }
 
 function seconds(ms: number): string {
   return formatDuration(Math.round(ms / 1000) * 1000);
 }
 
-/** A later backup may hold every revision since this one. Then the user can restore any state in between. */
+/** A later backup may contain every revision since the chosen backup. The user can then restore any state in between. */
 function laterHistory(own: readonly Backup[], { manifest }: Backup, untilMs: number): string[] {
   const next = own.find(
     (other) =>
       other.asOfMs >= untilMs &&
       other.manifest.lineage === manifest.lineage &&
       isFit(other) &&
-      // After a clock went back, a backup with a later time can be an older one.
+      // After the clock was set back, a backup with a later timestamp can contain older data.
       BigInt(other.manifest.revision) > BigInt(manifest.revision) &&
       firstRevision(other.manifest) <= BigInt(manifest.revision),
   );
   if (next === undefined) return [];
   return [
-    `${next.id} holds every revision from ${manifest.revision} to ${next.manifest.revision}: \`${command('etcd-warden', 'restore', next.id, '--revision', 'N')}\` restores one of them`,
+    `${next.id} contains every revision from ${manifest.revision} to ${next.manifest.revision}: \`${command('etcd-warden', 'restore', next.id, '--revision', 'N')}\` restores one of them`,
   ];
 }
 
@@ -194,19 +200,19 @@ function chooseByRevision(catalog: Catalog, revision: bigint): ChosenBackup {
     const unfit = catalog.backups.findLast((each) => isComplete(each) && holds(each, revision));
     throw new WardenError(
       revision > BigInt(newest.manifest.revision) ? 'revision-future' : 'revision-compacted',
-      `no verified backup of ${catalog.cluster} holds revision ${revision}`,
+      `no verified backup of ${catalog.cluster} contains revision ${revision}`,
       {
         hint:
           unfit === undefined
-            ? `the verified backups hold revisions ${rangesOf(fit)}`
-            : `${unfit.id} holds it, but ${defectOf(unfit)}: ${command('etcd-warden', 'restore', unfit.id, '--revision', String(revision))}`,
+            ? `the verified backups contain revisions ${rangesOf(fit)}`
+            : `${unfit.id} contains it, but ${defectOf(unfit)}: ${command('etcd-warden', 'restore', unfit.id, '--revision', String(revision))}`,
       },
     );
   }
   const other = fit.findLast((each) => each.manifest.lineage !== backup.manifest.lineage && holds(each, revision));
   const chosen = explain(catalog, backup, revision);
   if (other === undefined) return chosen;
-  const note = `revision ${revision} is also in ${other.id}, of another generation of this cluster: give its id to restore that one`;
+  const note = `revision ${revision} is also in ${other.id}, from a different generation of this cluster: specify its ID to restore that backup`;
   return { ...chosen, notes: [note, ...chosen.notes] };
 }
 
@@ -228,14 +234,14 @@ function rangesOf(backups: readonly Backup[]): string {
   return `${ranges.length > text.length ? 'among others ' : ''}${text.join(', ')}`;
 }
 
-/** @param candidates the backups that the choice was made from, unless the user named the backup */
+/** @param candidates the backups that the choice was made from; empty if the user specified the backup */
 export function explain(catalog: Catalog, backup: Backup, revision: bigint | undefined, candidates: readonly Backup[] = []): ChosenBackup {
   const { manifest, id } = backup;
   if (revision !== undefined && !holds(backup, revision)) {
-    const hint = `${id} holds revisions ${firstRevision(backup.manifest)} to ${manifest.revision}; to search all backups, give only the revision: ${command('etcd-warden', 'restore', '--revision', String(revision))}`;
+    const hint = `${id} contains revisions ${firstRevision(backup.manifest)} to ${manifest.revision}; to search all backups, give only the revision: ${command('etcd-warden', 'restore', '--revision', String(revision))}`;
     if (revision < firstRevision(backup.manifest))
       throw new WardenError('revision-compacted', `revision ${revision} is compacted in ${id}`, { hint });
-    throw new WardenError('revision-future', `revision ${revision} is newer than the newest one in ${id}`, { hint });
+    throw new WardenError('revision-future', `revision ${revision} is newer than the latest revision in ${id}`, { hint });
   }
   const own = catalog.backups.filter((each) => !isImported(each));
   const skipped = candidates.slice(candidates.indexOf(backup) + 1).filter((each) => !isImported(each));
@@ -248,22 +254,22 @@ export function explain(catalog: Catalog, backup: Backup, revision: bigint | und
       ...otherCluster(catalog, backup),
       ...(backup.difference === undefined ? [] : [backup.difference.remark]),
       ...skipped.slice(-SHOWN).map((each) => `${each.id} is newer, but ${defectOf(each)}`),
-      ...(otherGeneration ? [`${id} is of an earlier generation of this cluster than the newest backup, ${newest.id}`] : []),
-      ...catalog.unreachable.map(({ store, error }) => `store ${store} may hold newer backups, but cannot be read: ${error.message}`),
+      ...(otherGeneration ? [`${id} is from an earlier generation of this cluster than the newest backup, ${newest.id}`] : []),
+      ...catalog.unreachable.map(({ store, error }) => `store ${store} may contain newer backups, but cannot be read: ${error.message}`),
     ],
     older: own.filter((each) => each.asOfMs < backup.asOfMs && isFit(each)).toReversed(),
     asked: undefined,
   };
 }
 
-/** After a rebuild, the newest backup is the right one. But it may also have been copied here by mistake. */
+/** After a cluster rebuild, the newest backup is the right choice. But it may also have been copied to this store by mistake. */
 function otherCluster({ backups, generations }: Catalog, { id, manifest }: Backup): string[] {
   if (generations.find(({ lineage }) => lineage === manifest.lineage)?.accepted !== false) return [];
   const accepted = new Set(generations.filter((each) => each.accepted).map(({ lineage }) => lineage));
   const before = backups.findLast((each) => !isImported(each) && accepted.has(each.manifest.lineage) && isFit(each));
   if (before === undefined) return [];
   return [
-    `${id} MAY BE OF ANOTHER CLUSTER (${manifest.clusterId}): only a person can tell whether it followed cluster ${before.manifest.clusterId}. The newest backup of that one is ${before.id}`,
+    `${id} MAY BE FROM A DIFFERENT CLUSTER (${manifest.clusterId}): only an operator can determine whether that cluster replaced cluster ${before.manifest.clusterId}, whose newest backup is ${before.id}`,
   ];
 }
 
@@ -274,5 +280,5 @@ function noBackup(catalog: Catalog): WardenError {
 export function offerOlder(older: readonly Backup[]): string | undefined {
   if (older.length === 0) return undefined;
   const backups = older.slice(0, SHOWN).map(({ id, manifest }) => `${id} (${manifest.time}, revision ${manifest.revision})`);
-  return `repeat the command with the id of an older backup in place of --latest or this id: ${backups.join(', ')}`;
+  return `rerun the command with the ID of an older backup instead of --latest or this ID: ${backups.join(', ')}`;
 }

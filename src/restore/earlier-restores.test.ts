@@ -25,21 +25,21 @@ async function catalog(...what: readonly ('restored' | 'backed-up')[]): Promise<
   return await readCatalog([store], 'prod', { signal });
 }
 
-test('the first restore has no earlier one', async () => {
+test('the first restore gets no note', async () => {
   expect(findEarlierRestore(await catalog(), usual)).toEqual({ notes: [] });
 });
 
-test('an equal restore within an hour is that of another machine', async () => {
+test('an identical restore within an hour is assumed to be for another host', async () => {
   expect(findEarlierRestore(await catalog('restored'), { ...usual, now: new Date('2026-11-22T11:40:00.000Z') })).toEqual({ notes: [] });
 });
 
 test('the same restore some hours later gets a note', async () => {
   expect(findEarlierRestore(await catalog('restored'), usual).notes).toEqual([
-    expect.stringContaining(`the same restore was made at ${restore.time}. If a member of that cluster was ever started, use --attempt 2`),
+    expect.stringContaining(`the same restore was run at ${restore.time}. If a member of that cluster was ever started, use --attempt 2`),
   ]);
 });
 
-test('a restore is refused if its cluster has a backup, unless the cluster runs or the user gave the token', async () => {
+test('a restore is refused if its cluster has a backup, unless the cluster is running or the user gave the token', async () => {
   const all = await catalog('restored', 'backed-up');
   const { refusal } = findEarlierRestore(all, { ...usual, attempt: 4 });
   expect(refusal).toMatchObject({

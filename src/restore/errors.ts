@@ -1,4 +1,4 @@
-/** The errors that most checks of a restore end with. */
+/** The errors that most restore checks throw. */
 import { usageError, WardenError } from '../errors.ts';
 
 export { usageError } from '../errors.ts';
@@ -7,11 +7,11 @@ export function refused(sentence: string, hint: string): WardenError {
   return new WardenError('refused', sentence, { hint });
 }
 
-/** A plan names it on lines of its own, and people run these. */
+/** A plan prints the text in command lines that operators run, so the text must not be able to add a line. */
 export function refuseControls(text: string, what: string): void {
   if (!/[\p{Cc}\u2028\u2029]/u.test(text)) return;
   throw usageError(
-    `${what} ${JSON.stringify(text)} contains control characters, which could make a line of its own in a plan`,
-    'use a name without them; --initial-cluster names the members of the new cluster',
+    `${what} ${JSON.stringify(text)} contains control characters, which could inject a line into a plan`,
+    'use a name without them; --initial-cluster sets the member names of the new cluster',
   );
 }

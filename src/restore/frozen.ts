@@ -1,14 +1,17 @@
-/** For a backup in an archive storage class: names the newest one that can be read without waiting. */
+/** For a backup in an archive storage class, finds the newest backup that can be read without waiting. */
 import { isWhole } from '../catalog/copies.ts';
 import type { Backup } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import { dataKey } from '../format/keys.ts';
 import type { Store } from '../store/types.ts';
 
-/** Each costs a request. */
+/** Each backup that is probed costs a request. */
 const MOST_TRIED = 100;
 
-/** @param older newest first. @returns the same error with the id in its hint, unless none can be read */
+/**
+ * @param older newest first
+ * @returns the same error with the ID of a readable backup in its hint, or unchanged if none is readable
+ */
 export async function withReadable(
   error: WardenError,
   older: readonly Backup[],
@@ -20,7 +23,7 @@ export async function withReadable(
     const key = dataKey(backup.cluster, id, manifest.stored.encryption);
     for (const store of holders) {
       if (!(await isReadable(store, key, signal))) continue;
-      const hint = `the newest backup that can be read now is ${id} of ${manifest.time} (revision ${manifest.revision}), on ${store.name}: name it instead`;
+      const hint = `the newest backup that can be read now is ${id} from ${manifest.time} (revision ${manifest.revision}), on ${store.name}: specify that backup instead`;
       return new WardenError(error.code, error.message, {
         hint: `${hint}${error.hint === undefined ? '' : `. Otherwise: ${error.hint}`}`,
         cause: error,

@@ -6,7 +6,7 @@ const WHOLE: Content = { revision: undefined, only: [], without: [], defragmente
 const THREE = 'm1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380';
 
 describe('the initial cluster', () => {
-  test('is read as etcd reads it, whatever the order and the blanks', () => {
+  test('is parsed as etcd parses it, regardless of order and whitespace', () => {
     const members = parseInitialCluster(' b=https://[2001:db8::2]:2380 , a=https://a.example:2380,a=https://10.0.0.1:2380');
     expect(Object.fromEntries(members)).toEqual({
       b: ['https://[2001:db8::2]:2380'],
@@ -15,13 +15,13 @@ describe('the initial cluster', () => {
     expect(formatInitialCluster(members)).toBe('a=https://10.0.0.1:2380,a=https://a.example:2380,b=https://[2001:db8::2]:2380');
   });
 
-  test('takes a scheme in capitals, which etcd writes in small letters, and leaves a host as it is written', () => {
+  test('has its schemes converted to lower case as in etcd, and its hosts left unchanged', () => {
     expect(formatInitialCluster(parseInitialCluster('a=HTTPS://Etcd-1.Example:2380,b=http://[2001:DB8::1]:2380'))).toBe(
       'a=https://Etcd-1.Example:2380,b=http://[2001:DB8::1]:2380',
     );
   });
 
-  test('is read as templates write it', () => {
+  test('may contain the line breaks, trailing commas and duplicates that templates produce', () => {
     const plain = parseInitialCluster('m1=http://a:2380,m2=http://b:2380');
     for (const text of [
       'm1=http://a:2380,m2=http://b:2380,',
@@ -36,18 +36,18 @@ describe('the initial cluster', () => {
     ['m1', /is not NAME=URL/],
     ['=http://a:2380', /is not NAME=URL/],
     ['', /is not NAME=URL/],
-    ['m1=10.0.0.1:2380', /no peer URL of member m1/],
-    ['m1=http://a', /no peer URL/],
-    ['m1=http://a:0', /no peer URL/],
-    ['m1=http://a:70000', /no peer URL/],
-    ['m1=http://a:2380/', /no peer URL/],
-    ['m1=unix://a:2380', /no peer URL/],
+    ['m1=10.0.0.1:2380', /not a valid peer URL for member m1/],
+    ['m1=http://a', /not a valid peer URL/],
+    ['m1=http://a:0', /not a valid peer URL/],
+    ['m1=http://a:70000', /not a valid peer URL/],
+    ['m1=http://a:2380/', /not a valid peer URL/],
+    ['m1=unix://a:2380', /not a valid peer URL/],
     ['m\u001b3=http://a:2380', /contains control characters/],
-    // etcd refuses these, or writes them otherwise, and ids are made of what it writes.
-    ['m1=http://a|b:2380', /no peer URL/],
-    ['m1=http://münchen.example:2380', /no peer URL/],
-    ['m1=http://m%31.example:2380', /no peer URL/],
-    ['m1=http://2001:db8::1:2380', /no peer URL/],
+    // etcd rejects or normalizes these URLs, and it computes the IDs from the normalized form.
+    ['m1=http://a|b:2380', /not a valid peer URL/],
+    ['m1=http://münchen.example:2380', /not a valid peer URL/],
+    ['m1=http://m%31.example:2380', /not a valid peer URL/],
+    ['m1=http://2001:db8::1:2380', /not a valid peer URL/],
     ['m1=http://a:2380,m2=http://a:2380', /m1 and m2 have the same peer URL/],
     ['m1=http://a:2380,m1=HTTP://a:2380', /m1 has the peer URL .* twice/],
   ])('refuses %j', (text, sentence) => {
@@ -59,11 +59,11 @@ describe('the token', () => {
   const of = (part: Partial<Parameters<typeof deriveToken>[0]> = {}): string =>
     deriveToken({ identity: 'id', initialCluster: parseInitialCluster(THREE), attempt: 1, content: WHOLE, ...part });
 
-  test('is the same on every machine, in whatever order members are named', () => {
+  test('is the same on every host, regardless of the order of the members', () => {
     expect(of({ initialCluster: parseInitialCluster(THREE.split(',').toReversed().join(',')) })).toBe(of());
   });
 
-  test('is another one for every backup, set of members, attempt and content', () => {
+  test('differs for every backup, set of members, attempt and content', () => {
     const tokens = [
       of(),
       of({ identity: 'other' }),
@@ -78,20 +78,20 @@ describe('the token', () => {
     expect(new Set(tokens).size).toBe(tokens.length);
   });
 
-  test('does not depend on how dense the database is written', () => {
+  test('does not depend on whether the database is defragmented', () => {
     expect(of({ content: { ...WHOLE, defragmented: true } })).toBe(of());
   });
 });
 
-describe('the ids', () => {
-  test('follow from peer URLs and token alone', () => {
-    // Computed apart from this code: SHA-1 of URL and token, SHA-1 of the ids.
+describe('the IDs', () => {
+  test('depend only on the peer URLs and the token', () => {
+    // Computed independently of this code: SHA-1 of URL and token, and SHA-1 of the member IDs.
     const { clusterId, members } = newCluster(parseInitialCluster('b=http://127.0.0.1:14580,a=http://127.0.0.1:14480'), 'tok');
     expect(clusterId.toString(16)).toBe('6b07678bf3484192');
     expect(members.map(({ id }) => id.toString(16))).toEqual(['42235c90805cdea7', 'fdae39880710fef8']);
   });
 
-  test('ascend, and change with the token', () => {
+  test('are sorted in ascending order, and change with the token', () => {
     const one = newCluster(parseInitialCluster(THREE), 'one');
     const two = newCluster(parseInitialCluster(THREE), 'two');
     expect(one.members.map(({ id }) => id)).toEqual(one.members.map(({ id }) => id).toSorted((a, b) => (a < b ? -1 : 1)));

@@ -1,9 +1,9 @@
 /**
- * Computes the ids of the new members and their cluster from peer URLs and token. So restores on several machines form one
- * cluster without knowing of each other, and its ids differ from those of the old cluster.
+ * Computes the new member IDs and cluster ID from the peer URLs and the token. Restores on several hosts therefore form
+ * one cluster without coordination, and its IDs differ from those of the old cluster.
  *
  * Sources: etcd client/pkg/types (urls.go, urlsmap.go), server/etcdserver/api/membership (member.go computeMemberID,
- * cluster.go genID), equal from 3.4 to 3.7.
+ * cluster.go genID), unchanged from 3.4 to 3.7.
  */
 import { createHash } from 'node:crypto';
 import { byBytes, parsePeerUrl } from '../etcd/peer-urls.ts';
@@ -15,19 +15,19 @@ import type { Content, NewCluster } from './types.ts';
 export type InitialCluster = ReadonlyMap<string, readonly string[]>;
 
 export interface TokenParts {
-  /** As in `RestoreSource`. */
+  /** See `RestoreSource.identity`. */
   readonly identity: string;
   readonly initialCluster: InitialCluster;
-  /** From 1. A new attempt makes a cluster that ignores the members of earlier attempts. */
+  /** Starts at 1. A new attempt creates a cluster that ignores the members of earlier attempts. */
   readonly attempt: number;
   /** Members with different content must not form one cluster. */
   readonly content: Content;
 }
 
 /**
- * Parses `--initial-cluster` as etcd does: `name=url` pairs with commas. A name is repeated for each of its URLs. Templates add line ends,
- * a comma at the end, and the same pair twice.
- * @throws WardenError `usage` when etcd would refuse the text, or two members share a URL
+ * Parses `--initial-cluster` as etcd does: comma-separated `name=url` pairs. A name is repeated for each of its URLs.
+ * Also accepts what templates produce: line breaks, a trailing comma and duplicate pairs.
+ * @throws WardenError `usage` if etcd would reject the text, or two members share a URL
  */
 export function parseInitialCluster(text: string): InitialCluster {
   const members = new Map<string, string[]>();
@@ -38,7 +38,7 @@ export function parseInitialCluster(text: string): InitialCluster {
     if (at < 0 || name === '')
       throw usageError(
         `${JSON.stringify(part)} in the initial cluster is not NAME=URL`,
-        'write it like m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380',
+        'use the form m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380',
       );
     refuseControls(name, 'the member name');
     members.set(name, [...(members.get(name) ?? []), parsePeerUrl(part.slice(at + 1), name)]);
@@ -89,7 +89,7 @@ function idOf(data: string | Buffer): bigint {
   return createHash('sha1').update(data).digest().readBigUInt64BE(0);
 }
 
-/** `defragmented` is missing, because it does not change the data. */
+/** `defragmented` is omitted because it does not change the data. */
 function contentParts({ revision, only, without, bump }: Content): string[] {
   const prefixes = (name: string, list: readonly Buffer[]): string[] => {
     const hex = list.map((each) => each.toString('hex')).toSorted(byBytes);

@@ -1,4 +1,4 @@
-/** Says which backups to try when one is damaged. */
+/** Suggests which backups to try when a backup is damaged. */
 import type { Backup } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import { provesDamage } from '../verify/verify.ts';
@@ -8,14 +8,14 @@ import { offerOlder } from './choose-backup.ts';
 
 /**
  * @param older from {@link ChosenBackup}
- * @param substitute loses less than the older backups alone
- * @returns the same error, unless it proves damage and there are others
+ * @param substitute an older backup plus the change log, which loses less data than an older backup alone
+ * @returns the error unchanged, unless it proves damage and an alternative exists
  */
 export function withOlder(error: unknown, older: readonly Backup[], substitute?: Substitute): unknown {
   const offer =
     substitute === undefined
       ? offerOlder(older)
-      : `repeat the command with \`${substitute.id} --revision ${substitute.revision}\` in place of --latest, --at or this id: an older backup with the changes that were recorded after it`;
+      : `rerun the command with \`${substitute.id} --revision ${substitute.revision}\` instead of --latest, --at or this ID: this restores an older backup and replays the change log on top of it`;
   if (!(error instanceof WardenError) || error instanceof ChangesError || !provesDamage(error.code) || offer === undefined) return error;
   return new WardenError(error.code, error.message, { hint: offer, cause: error });
 }

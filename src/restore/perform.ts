@@ -1,4 +1,4 @@
-/** Carries out a prepared restore, and records it in the stores of its backup. */
+/** Executes a prepared restore, and records it in the stores of its backup. */
 import { announceRestore } from '../catalog/facts.ts';
 import { factContext, settingsOf, trustOf } from '../catalog/signing.ts';
 import type { JobContext } from '../context.ts';
@@ -28,7 +28,7 @@ export async function performRestore(prepared: PreparedRestore, stores: readonly
     throw withOlder(error, prepared.chosen?.older ?? [], prepared.chosen?.substitute);
   });
   const { announced, warnings } = await announce(built, stores, context);
-  const unmatched = (built.database.unmatched ?? []).map((prefix) => `no key in the backup begins with ${displayKey(prefix)}`);
+  const unmatched = (built.database.unmatched ?? []).map((prefix) => `no key in the backup starts with ${displayKey(prefix)}`);
   const skipped = (built.database.source.skipped ?? []).map(
     (sentence) => `${sentence}. \`${command('etcd-warden', 'verify', prepared.request.source.name)}\` checks it`,
   );
@@ -39,16 +39,16 @@ export async function performRestore(prepared: PreparedRestore, stores: readonly
   };
 }
 
-/** Without a peer address the member has etcd's default, which is then in the database. */
+/** Without a peer URL the member gets etcd's default, which is then stored in the database. */
 function localWarnings({ members }: NewCluster): string[] {
   const [only, another] = members;
   if (only === undefined || another !== undefined || !areLocal(only.peerUrls)) return [];
   return [
-    `${only.name} has the peer URL ${only.peerUrls.join(', ')}, so no member on another machine can join it. To add members later, restore with --initial-advertise-peer-urls http://HOST:2380, or run \`${command('etcdctl', 'member', 'update', hex(only.id), '--peer-urls=http://HOST:2380')}\` once it runs`,
+    `${only.name} has the peer URL ${only.peerUrls.join(', ')}, so no member on another host can join it. To add members later, restore with --initial-advertise-peer-urls http://HOST:2380, or run \`${command('etcdctl', 'member', 'update', hex(only.id), '--peer-urls=http://HOST:2380')}\` once it is running`,
   ];
 }
 
-/** The restore is complete. So a store that cannot be written causes only a warning. */
+/** The restore is already complete, so a store that cannot be written causes only a warning. */
 async function announce({ record }: BuildResult, stores: readonly Store[], context: JobContext): Promise<Omit<PerformedRestore, 'built'>> {
   const { logger } = context;
   if (record.source.backup === undefined) return { announced: [], warnings: [] };
@@ -61,7 +61,7 @@ async function announce({ record }: BuildResult, stores: readonly Store[], conte
   const warnings: string[] = [];
   if (facts.signer === undefined && trustOf(settingsOf(context.config, cluster)) !== undefined)
     warnings.push(
-      'this machine has no signing.key, so the stores do not trust the record of this restore. Before you back up the new cluster, run `etcd-warden accept-cluster` on a machine that has the key',
+      'this host has no signing.key, so the restore record in the stores is not trusted. Before you back up the new cluster, run `etcd-warden accept-cluster` on a host that has the key',
     );
   for (const { store, error } of results) {
     if (error === undefined) announced.push(store);

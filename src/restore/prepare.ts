@@ -57,7 +57,7 @@ import { chooseMinor, type ChosenMinor } from './versions.ts';
 
 /** The options of a restore, as the user gave them. */
 export interface RestoreOrder extends Pick<BuildRequest, 'acceptSuspect' | 'attempt' | 'builder' | 'etcdutl' | 'replace'> {
-  /** A file, the data directory of a member, or the choice of a backup. */
+  /** A file, a member's data directory, or a backup selector. */
   readonly source:
     | { readonly file: string; readonly revision: bigint | undefined }
     | { readonly member: DataDirOrder; readonly revision: bigint | undefined }
@@ -66,7 +66,7 @@ export interface RestoreOrder extends Pick<BuildRequest, 'acceptSuspect' | 'atte
   readonly store: string | undefined;
   readonly members: MemberOptions;
   readonly token: string | undefined;
-  /** May contain `{member}`. Undefined = the default of etcdutl or of the platform. */
+  /** May contain `{member}`. Undefined means the default of etcdutl or of the platform. */
   readonly dataDir: string | undefined;
   readonly walDir: string | undefined;
   readonly folder: string;
@@ -74,9 +74,9 @@ export interface RestoreOrder extends Pick<BuildRequest, 'acceptSuspect' | 'atte
   readonly etcdVersion: string | undefined;
   readonly platform: 'auto' | Platform;
   readonly owner: string | undefined;
-  /** As in etcdutl, for files only. */
+  /** Works as in etcdutl, and applies only to files. */
   readonly skipHashCheck: boolean;
-  /** Members in pods, with their directories there. A plan then asks nothing of this machine. */
+  /** Members that run in pods, with their directories there. A plan then requires nothing of this host. */
   readonly inPods?: readonly PlannedTarget[] | undefined;
 }
 
@@ -84,11 +84,11 @@ export interface RestoreInputs {
   /** Empty for a file, which needs no catalog either. */
   readonly stores: readonly Store[];
   readonly catalog: Catalog | undefined;
-  /** Stores of recorded changes. Default: `stores`. */
+  /** The stores that contain the change log. Default: `stores`. */
   readonly changeStores?: readonly Store[] | undefined;
   readonly identities: readonly string[] | undefined;
   readonly access: ClusterAccess | undefined;
-  /** Undefined without a person at a terminal. */
+  /** Prompts for confirmation. Undefined if there is no interactive terminal. */
   readonly ask?: ((question: string) => Promise<boolean>) | undefined;
 }
 
@@ -100,14 +100,14 @@ export interface PreparedRestore {
   /** Undefined when the first pages of the backup could not be read. */
   readonly summary: SnapshotSummary | undefined;
   readonly minor: ChosenMinor;
-  /** The expected builder. Reading the whole backup can change it. */
+  /** The expected builder. It can change once the full backup has been read. */
   readonly builder: BuilderChoice;
   readonly platform: DetectedPlatform;
-  /** All members of the new cluster, also those on other machines. */
+  /** All members of the new cluster, including those on other hosts. */
   readonly everyTarget: readonly PlannedTarget[];
-  /** False: no configured endpoint answers, so that it would be useless to ask the old cluster. */
+  /** False if no configured endpoint responds, so that querying the old cluster would be useless. */
   readonly answering: boolean;
-  /** Endpoints of a running cluster that this restore has nothing to do with. */
+  /** Endpoints of a running cluster that is unrelated to this restore. */
   readonly foreign: readonly string[];
   readonly notes: readonly string[];
   /** Reasons to refuse the restore. Nothing has been changed yet. */
@@ -120,15 +120,18 @@ export type PlannedTarget = PlanTarget & { readonly here: boolean };
 const KUBEADM_DATA_DIR = '/var/lib/etcd';
 const DNS_TIMEOUT_MS = 2_000;
 
-/** The caller must close the result. @throws WardenError for wrong options, or when there is no such backup */
+/**
+ * The caller must close the result.
+ * @throws WardenError for invalid options, or if there is no such backup
+ */
 export async function prepareRestore(order: RestoreOrder, inputs: RestoreInputs, context: JobContext): Promise<PreparedRestore> {
   const { signal } = context;
   const { attempt, builder, etcdutl, replace, acceptSuspect } = order;
   const { planOnly } = order.members;
-  resolveMembers(order.members); // reports wrong options before anything is opened
+  resolveMembers(order.members); // reports invalid options before anything is opened
   for (const path of ['file' in order.source ? order.source.file : undefined, order.dataDir, order.walDir])
     if (path !== undefined) refuseControls(path, 'the path');
-  // The program needs a moment to answer. Read the backup meanwhile.
+  // The etcd binary takes a moment to print its version, so read the backup concurrently.
   const installing = installedEtcd(signal);
   installing.catch(() => undefined); // awaited below, unless another error comes first
   const [platform, owner] = await Promise.all([
@@ -172,13 +175,13 @@ export async function prepareRestore(order: RestoreOrder, inputs: RestoreInputs,
       attempt,
       scratchFolder: scratchFolder(context.config),
     };
-    context.progress({ step: 'look', message: 'looking for running members at the peer URLs' });
+    context.progress({ step: 'look', message: 'checking the peer URLs for running members' });
     const space = {
       neededBytes: source.databaseBytes,
       // The commands of a plan contain --replace where it is needed.
       replace: replace || planOnly,
       owner,
-      // With `auto`, too little room for etcdutl's plain file only means that the native builder is used.
+      // With `auto`, too little space for etcdutl's plain snapshot file only means that the native builder is used.
       plainFile: builder === 'etcdutl',
       signal,
     };
@@ -206,7 +209,7 @@ export async function prepareRestore(order: RestoreOrder, inputs: RestoreInputs,
       builder: expected,
       platform,
       everyTarget,
-      // The old cluster also answers if it is the reason to refuse.
+      // If the old cluster caused the refusal, it is responding.
       answering: running.value?.answering ?? true,
       foreign: running.value?.foreign ?? [],
       notes: [
@@ -237,7 +240,7 @@ export async function prepareRestore(order: RestoreOrder, inputs: RestoreInputs,
   }
 }
 
-/** If no file tells where the data is, the etcd that runs here tells it. */
+/** If no configuration file gives the data directory, takes it from the etcd process that runs on this host. */
 async function platformFor(
   { platform: given, members: { planOnly }, dataDir }: RestoreOrder,
   { access, catalog }: RestoreInputs,
@@ -252,7 +255,10 @@ async function platformFor(
   return { ...found, dataDir: patternOf(place.dataDir, member), ...(walDir === undefined ? {} : { walDir: patternOf(walDir, member) }) };
 }
 
-/** Only a plan, which writes nothing, uses the directory of the running etcd, or of its unit. A restore writes to the same place as etcdutl. */
+/**
+ * Only a plan, which writes nothing, uses the directory of the running etcd or of its unit. A restore writes to the
+ * same path as etcdutl.
+ */
 function defaultDataDir({ platform, dataDir }: DetectedPlatform, planOnly: boolean): string {
   if (platform === 'kubeadm') return dataDir ?? KUBEADM_DATA_DIR;
   return (planOnly ? dataDir : undefined) ?? `${PLACEHOLDER}.etcd`;
@@ -262,18 +268,18 @@ function podsNote({ members }: NewCluster): string[] {
   const pods = setOfPods(members.flatMap(({ peerUrls }) => peerUrls));
   if (pods === undefined) return [];
   const print = kubectlFor(`${pods.namespace ?? ''}/${pods.name}`, 'get', 'statefulset', pods.name, '-o', 'yaml');
-  return [`these members are pods of a StatefulSet, and this plan is for machines: add --manifest with what \`${print}\` prints`];
+  return [`these members are pods of a StatefulSet, and this plan is for hosts: add --manifest with the output of \`${print}\``];
 }
 
-/** If etcd started on another directory than the restored one, it would serve the old data. */
+/** If etcd started from a directory other than the restored one, it would serve the old data. */
 function unknownPlaces({ platform, dataDir }: DetectedPlatform): string[] {
   if (dataDir !== undefined || (platform !== 'systemd' && platform !== 'plain')) return [];
   return [
-    'the data directories of the members are unknown, so the plan uses NAME.etcd in this folder: name them with --data-dir, and with --wal-dir if etcd uses one',
+    "the members' data directories are unknown, so the plan uses NAME.etcd in the current directory: specify them with --data-dir, and with --wal-dir if etcd uses a separate WAL directory",
   ];
 }
 
-/** Catches a refusal, so that the user sees all of them at once. */
+/** Catches a refusal, so that all refusals can be reported together. */
 async function refusalOf<Value>(check: () => Promise<Value>): Promise<{ readonly value?: Value; readonly refusal?: WardenError }> {
   try {
     return { value: await check() };
@@ -286,7 +292,7 @@ async function refusalOf<Value>(check: () => Promise<Value>): Promise<{ readonly
 function refuseSuspect(source: RestoreSource, summary: SnapshotSummary | undefined): WardenError | undefined {
   const { backup, name } = source;
   const corrupt = !isConfirmed(source) && summary?.head.alarms.some(({ type }) => type === 'CORRUPT') === true;
-  const why = backup?.suspect ?? (corrupt ? 'the CORRUPT alarm of its cluster was armed' : undefined);
+  const why = backup?.suspect ?? (corrupt ? 'the CORRUPT alarm of its cluster was active' : undefined);
   if (why === undefined) return undefined;
   return refused(
     `${name} is suspect: ${why}`,
@@ -294,12 +300,12 @@ function refuseSuspect(source: RestoreSource, summary: SnapshotSummary | undefin
   );
 }
 
-/** A user who names a data directory wants one for a plain etcd. */
+/** A user who specifies a data directory wants it for a plain etcd. */
 function refuseRancher(platform: Platform): WardenError | undefined {
   if (TABLE[platform].rancher === undefined) return undefined;
   return refused(
     `${platform} restores a backup with its own cluster-reset, not from a data directory`,
-    '`--plan` prints the steps; --data-dir makes a directory anyway, for a plain etcd',
+    '`--plan` prints the steps; --data-dir creates a directory anyway, for a plain etcd',
   );
 }
 
@@ -324,7 +330,7 @@ async function openSource(order: RestoreOrder, inputs: RestoreInputs, context: J
     const notes = source.trailer
       ? []
       : [
-          `${file} ${skipHashCheck ? 'does not end with the SHA-256 of its data, and --skip-hash-check ignores that' : 'has no trailer with a SHA-256'}, so changed bytes may go unnoticed. Every page and record is still checked`,
+          `${file} ${skipHashCheck ? 'does not end with the SHA-256 of its data, and --skip-hash-check ignores that' : 'has no SHA-256 trailer'}, so corruption may go undetected. Every page and record is still checked`,
         ];
     return { source, chosen: undefined, summary, revision: revision === summary.head.revision ? undefined : revision, notes };
   }
@@ -336,11 +342,11 @@ async function openSource(order: RestoreOrder, inputs: RestoreInputs, context: J
     const survivor = { name: factsOf(directory).name, usedBy, noEtcd };
     return { source, chosen: undefined, summary, revision: order.source.revision, notes, survivor };
   }
-  if (catalog === undefined) throw usageError('no store was named', 'name one with --from');
+  if (catalog === undefined) throw usageError('no store was specified', 'specify one with --from');
   const { store, skipHashCheck } = order;
   const changeStores = (inputs.changeStores ?? stores).filter(({ name }) => store === undefined || name === store);
   const warnings = skipHashCheck
-    ? ['--skip-hash-check is for files. The hashes of a stored backup are compared, because another copy may be good']
+    ? ['--skip-hash-check applies only to files. The hashes of a stored backup are always checked, because another copy may be intact']
     : [];
   const reading = { stores: changeStores, identities, signal: context.signal, note: (sentence: string) => void warnings.push(sentence) };
   const commandFor = (...words: readonly string[]): string => command('etcd-warden', 'restore', ...words);
@@ -356,18 +362,19 @@ async function openSource(order: RestoreOrder, inputs: RestoreInputs, context: J
   return { source, chosen, summary, revision: chosen.revision, notes: [...warnings, ...notes] };
 }
 
-/** The backup of `--onto`, which takes the place of a damaged database. */
+/** Opens the backup given with `--onto`, which replaces a damaged database. */
 export async function openBase(
   reference: string,
   inputs: Pick<RestoreInputs, 'stores' | 'catalog' | 'identities'>,
   context: JobContext,
 ): Promise<BaseBackup> {
   const { catalog, stores, identities } = inputs;
-  if (catalog === undefined) throw usageError('no store was named', 'name the store of the backup with --from');
+  if (catalog === undefined) throw usageError('no store was specified', 'specify the store of the backup with --from');
   const chosen = chooseBackup(catalog, { reference }, context.now());
   const reading = { store: undefined, planOnly: false };
   const { summary } = await summarizeBackup(chosen, reading, inputs, context);
-  if (summary === undefined) throw refused(`the first pages of ${chosen.backup.id} cannot be read now`, 'name another backup with --onto');
+  if (summary === undefined)
+    throw refused(`the first pages of ${chosen.backup.id} cannot be read now`, 'specify a different backup with --onto');
   return { source: sourceOfBackup(chosen.backup, stores, identities, context, { kubernetes: summary.kubernetes }), summary };
 }
 
@@ -378,7 +385,10 @@ function onStore(catalog: Catalog, store: string): Catalog {
   return { ...catalog, backups, unreachable: catalog.unreachable.filter((each) => each.store === store) };
 }
 
-/** Continues after errors that may pass. @throws WardenError when all copies are damaged: a plan for them would stop a cluster for nothing */
+/**
+ * Continues after errors that may be transient.
+ * @throws WardenError if all copies are damaged: a plan for them would stop a cluster for nothing
+ */
 async function summarizeBackup(
   { backup, older, substitute }: Pick<ChosenMoment, 'backup' | 'older' | 'substitute'>,
   order: { readonly store: string | undefined; readonly planOnly: boolean },
@@ -433,7 +443,7 @@ async function planTargets(
       const target = resolveTargets([member], dataDir, walDir, folder)[0]!;
       const here = names.includes(member) || (await isOfThisMachine(urls[0]!, { signal, patienceMs: DNS_TIMEOUT_MS }));
       const entries = here ? await readdir(target.dataDir).catch(() => []) : undefined;
-      // At another address, the old client URLs are wrong too.
+      // If the peer URLs have changed, the old client URLs are no longer valid either.
       const clientUrls = oldMembers.find(({ name, peerUrls }) => name === member && sameUrls(peerUrls, urls))?.clientUrls;
       return {
         ...target,

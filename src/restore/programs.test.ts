@@ -10,7 +10,7 @@ test.each([
   ['etcd Version: 3.6.16', { version: '3.6.16', minor: '3.6' }],
   ['etcd Version: 3.3.9', /is etcd 3\.3\.9, and only 3\.4, .* are supported/],
   ['hello', /is not a working etcd/],
-])('a program that says %j', async (says, expected) => {
+])('findEtcd evaluates a binary that prints %j', async (says, expected) => {
   const folder = temporaryFolder('program');
   const path = join(folder, 'etcd');
   writeFileSync(path, `#!/bin/sh\necho '${says}'\n`, { mode: 0o755 });
@@ -20,11 +20,11 @@ test.each([
   removeFolder(folder);
 });
 
-test('a missing program, and an aborted search', async () => {
+test('a missing binary is reported, and an aborted search rejects', async () => {
   expect(await findEtcd('/nowhere/etcd', signal)).toBe('/nowhere/etcd is not a working etcd');
   await expect(findEtcd('/nowhere/etcd', AbortSignal.abort(new Error('enough')))).rejects.toThrow('enough');
 });
 
-test('programs get only three variables of our environment', () => {
+test('etcd binaries get only three environment variables', () => {
   expect(Object.keys(quietEnvironment())).toEqual(['PATH', 'LANG', 'ETCDCTL_API']);
 });

@@ -1,10 +1,10 @@
-/** Finds the programs of etcd on this machine, and asks them for their version. */
+/** Finds the etcd binaries on this host, and reads their versions. */
 import { execFile } from 'node:child_process';
 import { ETCD_MINORS, type EtcdMinor } from './types.ts';
 
 export interface EtcdProgram {
   readonly path: string;
-  /** As the program prints it, such as `3.6.16`. */
+  /** The version as the binary prints it, such as `3.6.16`. */
   readonly version: string;
   readonly minor: EtcdMinor;
 }
@@ -14,8 +14,8 @@ const ETCD_VERSION = /^etcd Version: (\d+\.\d+\.\d+\S*)/m;
 const TOOL_VERSION = /^etcd(?:utl|ctl) version: (\d+\.\d+\.\d+)/m;
 
 /**
- * Passes on nothing else of our environment: etcd's programs take ETCD_*, ETCDUTL_* and ETCDCTL_* variables as flags,
- * and need no credentials. Without ETCDCTL_API some builds of etcdctl 3.4 use the API of etcd 2.
+ * Passes on nothing else from our environment: the etcd binaries treat ETCD_*, ETCDUTL_* and ETCDCTL_* environment
+ * variables as flags, and need no credentials. Without ETCDCTL_API, some builds of etcdctl 3.4 use the v2 API.
  */
 export function quietEnvironment(): NodeJS.ProcessEnv {
   return { PATH: process.env['PATH'], LANG: 'C', ETCDCTL_API: '3' };
@@ -28,9 +28,9 @@ export async function installedEtcd(signal: AbortSignal): Promise<string | undef
 }
 
 /**
- * Finds the etcd that a drill starts.
- * @param configured path or name; undefined = `etcd` on the PATH
- * @returns the program, or the reason why there is none
+ * Finds the etcd binary that a drill starts.
+ * @param configured a path or name; undefined means `etcd` on the PATH
+ * @returns the binary, or the reason why none is usable
  */
 export async function findEtcd(configured: string | undefined, signal: AbortSignal): Promise<EtcdProgram | string> {
   const path = configured ?? 'etcd';
@@ -46,18 +46,18 @@ export function restoreTool(minor: EtcdMinor): 'etcdctl' | 'etcdutl' {
 }
 
 /**
- * @param path path or name of etcdutl or etcdctl
- * @returns the program, or the reason why it cannot be used
+ * @param path the path or name of etcdutl or etcdctl
+ * @returns the binary, or the reason why it cannot be used
  */
 export async function findRestoreTool(path: string, minor: EtcdMinor, signal: AbortSignal): Promise<EtcdProgram | string> {
   const answer = await ask(path, 'version', signal);
   if (typeof answer !== 'string') {
-    if (answer.code === 'ENOENT') return path.includes('/') ? `there is no ${path}` : `there is no ${path} on the PATH`;
+    if (answer.code === 'ENOENT') return path.includes('/') ? `${path} does not exist` : `there is no ${path} on the PATH`;
     return `${path} cannot be run: ${answer.message.split('\n')[0]}`;
   }
   const version = TOOL_VERSION.exec(answer)?.[1];
-  if (version === undefined) return `${path} does not print a version as etcdutl does`;
-  if (minorOf(version) !== minor) return `${path} is of etcd ${version}, and the data directory is for etcd ${minor}`;
+  if (version === undefined) return `${path} does not print its version in the format of etcdutl`;
+  if (minorOf(version) !== minor) return `${path} is from etcd ${version}, but the data directory is for etcd ${minor}`;
   return { path, version, minor };
 }
 

@@ -21,7 +21,7 @@ const peer = (index: number, clusterId?: bigint): PeerSight => ({
   url: `http://10.0.0.${index}:2380`,
   clusterId,
   started: [],
-  ...(clusterId === undefined ? { why: 'it hangs up' } : {}),
+  ...(clusterId === undefined ? { why: 'connection closed' } : {}),
 });
 const endpoint = (index: number, clusterId: bigint): EndpointSight => ({
   endpoint: `http://10.0.0.${index}:2379`,
@@ -30,44 +30,44 @@ const endpoint = (index: number, clusterId: bigint): EndpointSight => ({
   started: [],
 });
 
-describe('who answers where the new cluster is to be', () => {
+describe('evaluating what runs at the addresses of the new cluster', () => {
   const judge = (
     peers: readonly PeerSight[],
     endpoints: readonly EndpointSight[] = [],
     ownUrls: readonly string[] = [],
   ): ReturnType<typeof judgeRunningMembers> => judgeRunningMembers(THREE, ['m3'], { peers, endpoints, ownUrls });
 
-  test('nobody, as after a disaster', () => {
+  test('there is no note if nothing responds, as after a disaster', () => {
     expect(judge([])).toEqual({ foreign: [], notes: [] });
   });
 
-  test('a quorum of another cluster refuses the restore and offers `member replace`', () => {
+  test('a quorum of a different cluster causes a refusal that suggests `member replace`', () => {
     const { refusal } = judge([peer(1, OTHER), peer(2, OTHER)]);
     expect(refusal).toMatchObject({
       code: 'refused',
-      message: `2 of 3 members already run: m1 at http://10.0.0.1:2380 in cluster abc, m2 at http://10.0.0.2:2380 in cluster abc; this restore would make cluster ${THREE.clusterId.toString(16)}`,
+      message: `2 of 3 members are already running: m1 at http://10.0.0.1:2380 in cluster abc, m2 at http://10.0.0.2:2380 in cluster abc; this restore would create cluster ${THREE.clusterId.toString(16)}`,
       hint: expect.stringContaining('`etcd-warden member replace m3`'),
     });
   });
 
-  test('a quorum that only the client endpoints tell of, since the peers want a certificate', () => {
+  test('a quorum is detected through the client endpoints when the peers require a certificate', () => {
     expect(judge([peer(1), peer(2)], [endpoint(1, OTHER), endpoint(2, OTHER)]).refusal?.code).toBe('refused');
-    // Both ways to one member are one member.
+    // A member that responds at both its peer URL and its client endpoint counts once.
     expect(judge([peer(1, OTHER)], [endpoint(1, OTHER)]).refusal).toBeUndefined();
   });
 
   test('less than a quorum gets a note', () => {
     expect(judge([peer(1, OTHER)])).toEqual({
       foreign: [],
-      notes: ['m1 at http://10.0.0.1:2380 in cluster abc still runs: stop it before you start a member of the new cluster'],
+      notes: ['m1 at http://10.0.0.1:2380 in cluster abc is still running: stop it before you start a member of the new cluster'],
     });
   });
 
-  test('the members of this very restore, which the others start on their own machines', () => {
+  test('members of the same restore that already run on other hosts get no note', () => {
     expect(judge([peer(1, THREE.clusterId), peer(2, THREE.clusterId)], [endpoint(1, THREE.clusterId)])).toEqual({ foreign: [], notes: [] });
   });
 
-  test('a member that already ran in the new cluster is refused, because it would lose confirmed writes', () => {
+  test('a member that already ran in the new cluster is refused, because it would lose acknowledged writes', () => {
     const started = ['http://10.0.0.1:2380', 'http://10.0.0.3:2380'];
     for (const { refusal } of [
       judge([{ ...peer(1, THREE.clusterId), started }]),
@@ -78,42 +78,42 @@ describe('who answers where the new cluster is to be', () => {
         message: expect.stringContaining('m3 was already started in cluster'),
         hint: expect.stringContaining('`etcd-warden member replace m3`'),
       });
-    // In another cluster it may have been whatever it was; here it was not started yet.
+    // Having run in a different cluster does not matter, and in the new cluster m3 has not been started yet.
     expect(judge([{ ...peer(1, OTHER), started }]).refusal).toBeUndefined();
     expect(judge([{ ...peer(1, THREE.clusterId), started: started.slice(0, 1) }]).refusal).toBeUndefined();
   });
 
-  test('an unknown process and another cluster get notes', () => {
+  test('an unknown process and a different cluster get notes', () => {
     expect(judge([peer(2)], [endpoint(9, OTHER)])).toEqual({
       foreign: ['http://10.0.0.9:2379'],
       notes: [
-        'a process listens at http://10.0.0.2:2380, the peer URL of m2, but does not name its cluster: it hangs up',
-        'cluster abc answers at http://10.0.0.9:2379, but uses none of these peer URLs: the restore ignores it',
+        'a process is listening at http://10.0.0.2:2380, the peer URL of m2, but does not report a cluster ID: connection closed',
+        'cluster abc responds at http://10.0.0.9:2379, but uses none of these peer URLs: the restore ignores it',
       ],
     });
   });
 
   test.each([
-    [undefined, 'a process listens on this machine at http://10.0.0.3:2380, the peer URL of m3'],
-    [OTHER, 'a member of cluster abc listens on this machine'],
-    [THREE.clusterId, 'the same restore was already made and started'],
-  ])('fault 72: the member to be made runs on this machine (%#)', (clusterId, sentence) => {
+    [undefined, 'a process is listening on this host at http://10.0.0.3:2380, the peer URL of m3'],
+    [OTHER, 'a member of cluster abc is listening on this host'],
+    [THREE.clusterId, 'the same restore was already run and the member was started'],
+  ])("the restore is refused if a process listens at the target's peer URL on this host (%#)", (clusterId, sentence) => {
     expect(judge([peer(3, clusterId)], [], ['http://10.0.0.3:2380']).refusal).toMatchObject({
       code: 'refused',
       message: expect.stringContaining(sentence),
     });
   });
 
-  test('the only member of a cluster of one cannot be replaced, only stopped', () => {
+  test('the member of a single-member cluster cannot be replaced, only stopped', () => {
     const one = newCluster(parseInitialCluster('m1=http://10.0.0.1:2380'), 'restore-1');
     expect(judgeRunningMembers(one, ['m1'], { peers: [peer(1, OTHER)], endpoints: [], ownUrls: [] }).refusal).toMatchObject({
-      message: expect.stringMatching(/^the member already runs: m1/),
+      message: expect.stringMatching(/^the member is already running: m1/),
       hint: expect.stringContaining('stop that etcd first'),
     });
   });
 });
 
-describe('asking', () => {
+describe('probing', () => {
   const servers: Server[] = [];
   afterAll(() => servers.forEach((server) => server.close()));
 
@@ -135,25 +135,25 @@ describe('asking', () => {
     return sight;
   }
 
-  test('a member says which cluster it is of', async () => {
+  test('a member reports its cluster ID', async () => {
     const url = `http://${await listening(etcdLike('cdf818194e3a8c32'))}`;
     expect(await ask(url)).toEqual({ member: 'm1', url, clusterId: 0xcdf818194e3a8c32n, started: [] });
   });
 
-  test('what is no member, hangs up, is silent or speaks no TLS listens all the same', async () => {
+  test('a process counts as listening even if it is not etcd, closes the connection, never responds or does not speak TLS', async () => {
     const strange = await listening(createHttp((_, response) => response.writeHead(418).end()));
     expect(await ask(`http://${strange}`)).toMatchObject({
       clusterId: undefined,
-      why: 'HTTP status 418, which is not the answer of an etcd member',
+      why: 'HTTP status 418, not a response from an etcd member',
     });
     expect(await ask(`https://${strange}`)).toMatchObject({ clusterId: undefined });
     const hanging = await listening(createTcp((socket) => socket.destroy()));
     expect(await ask(`http://${hanging}`)).toMatchObject({ clusterId: undefined });
     const silent = await listening(createTcp((socket) => socket.on('error', () => undefined).resume()));
-    expect(await ask(`http://${silent}`, 100)).toMatchObject({ why: 'no answer within 100 ms' });
+    expect(await ask(`http://${silent}`, 100)).toMatchObject({ why: 'no response within 100 ms' });
   });
 
-  test('and which members were started: those that told where they serve clients', async () => {
+  test('members that have published their client URLs count as started', async () => {
     const list = [
       { peerURLs: ['http://a:1', 'http://b:1'], clientURLs: ['http://a:2'] },
       { peerURLs: ['http://c:1'], clientURLs: [] },
@@ -166,7 +166,7 @@ describe('asking', () => {
       expect(await ask(`http://${await listening(etcdLike('abc', odd))}`)).toMatchObject({ clusterId: 0xabcn, started: [] });
   });
 
-  test('a peer port that wants a certificate: ours is shown where it is still there, theirs is not judged', async () => {
+  test('a peer port that requires a certificate gets our certificate if the files exist, and the server certificate is not verified', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'live-'));
     try {
       const authority = createAuthority();
@@ -177,7 +177,7 @@ describe('asking', () => {
       const url = `https://${await listening(server)}`;
       const [certFile, keyFile] = [join(folder, 'cert.pem'), join(folder, 'key.pem')];
       const members = [{ name: 'm1', peerUrls: [url], id: 1n }];
-      // The files are gone with the cluster, or are not there yet.
+      // The files were lost with the cluster, or do not exist yet.
       for (const tls of [undefined, { certFile, keyFile }]) {
         const [sight] = await askPeers(members, tls, { signal, patienceMs: 10_000 });
         expect(sight).toMatchObject({ url, clusterId: undefined, why: expect.stringMatching(/./) });
@@ -190,14 +190,14 @@ describe('asking', () => {
     }
   });
 
-  test('nobody there is no answer, at once', async () => {
+  test('a closed port yields no result, without waiting', async () => {
     const server = etcdLike('1');
     const address = await listening(server);
     await new Promise((resolve) => server.close(resolve));
     expect(await ask(`http://${address}`)).toBeUndefined();
   });
 
-  test('all together: a cluster of one on this machine stands in the way, a caller who gives up does not wait', async () => {
+  test('a running single-member cluster on this host blocks the restore, and an aborted caller does not wait', async () => {
     const address = await listening(etcdLike('abc'));
     const cluster = newCluster(parseInitialCluster(`m1=http://${address}`), 'restore-1');
     const access = {
@@ -216,12 +216,12 @@ describe('asking', () => {
       running: true,
       answering: false,
     });
-    // No etcd, so no answer to Status.
+    // The server is not etcd, so it does not respond to Status.
     expect(await findRunningMembers({ ...options, access })).toMatchObject({ endpoints: [], ownUrls: [`http://${address}`] });
     await expect(refuseRunningCluster({ ...options, signal: AbortSignal.abort(new Error('enough')) })).rejects.toThrow('enough');
   });
 
-  test('which URLs are of this machine', async () => {
+  test('URLs of this host are recognized', async () => {
     expect(await isOfThisMachine('http://localhost:2380', limits)).toBe(true);
     expect(await isOfThisMachine('http://[::1]:2380', limits)).toBe(true);
     expect(await isOfThisMachine('http://192.0.2.77:2380', limits)).toBe(false);

@@ -1,9 +1,10 @@
 /**
- * Looks for an etcd that already runs at the addresses of the new cluster. Restoring beside a working cluster is nearly
- * always a mistake: a single broken member needs `member replace`.
+ * Detects an etcd that is already running at the addresses of the new cluster. Restoring next to a working cluster is
+ * nearly always a mistake: a single broken member needs `member replace`.
  *
  * `GET /members` at a peer URL returns the header X-Etcd-Cluster-ID, even without quorum (3.4 to 3.7,
- * server/etcdserver/api/etcdhttp/peer.go). The client endpoints are asked too, because peers may require a certificate.
+ * server/etcdserver/api/etcdhttp/peer.go). The client endpoints are also probed, because peers may require a
+ * certificate.
  */
 import { WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
@@ -15,7 +16,7 @@ import type { NewCluster } from './types.ts';
 
 export interface RunningOptions {
   readonly cluster: NewCluster;
-  /** Members that are restored on this machine. */
+  /** Members that are restored on this host. */
   readonly targets: readonly string[];
   /** Endpoints and certificates of the old cluster. */
   readonly access: ClusterAccess | undefined;
@@ -25,16 +26,16 @@ export interface RunningOptions {
 export interface RunningMembers {
   readonly peers: readonly PeerSight[];
   readonly endpoints: readonly EndpointSight[];
-  /** Peer URLs of the targets that belong to this machine. */
+  /** The peer URLs of the targets that belong to this host. */
   readonly ownUrls: readonly string[];
-  /** At one of the endpoints. It may be no etcd. */
+  /** A process is listening at one of the endpoints. It is not necessarily etcd. */
   readonly listening?: boolean;
 }
 
-/** Short, because usually the old cluster is down and no member answers. */
+/** The timeout is short because the old cluster is usually down and no member responds. */
 const TIMEOUT_MS = 2_500;
 
-/** @returns notes for the user, whether a member of the same new cluster already runs, and whether a process listens at a configured endpoint */
+/** @returns notes for the user, whether a member of the same new cluster is already running, and whether a process listens at a configured endpoint */
 export async function refuseRunningCluster(
   options: RunningOptions,
 ): Promise<Pick<Judgement, 'notes' | 'foreign'> & { readonly running: boolean; readonly answering: boolean }> {
@@ -65,7 +66,7 @@ export interface Judgement {
   readonly foreign: readonly string[];
 }
 
-/** Pure. */
+/** Decides whether the running members prevent the restore. Pure. */
 export function judgeRunningMembers(
   cluster: NewCluster,
   targets: readonly string[],
@@ -86,49 +87,51 @@ export function judgeRunningMembers(
   const named = [...others].map(([name, { clusterId, at }]) => `${name} at ${at} in cluster ${hex(clusterId)}`);
   const count = cluster.members.length;
   if (others.size >= Math.floor(count / 2) + 1) {
-    const which = count === 1 ? 'the member already runs' : `${others.size} of ${count} members already run`;
+    const which = count === 1 ? 'the member is already running' : `${others.size} of ${count} members are already running`;
     const replace =
       targets.map((name) => `\`${command('etcd-warden', 'member', 'replace', name)}\``).join(', ') || '`etcd-warden member replace NAME`';
     return refuse(
-      `${which}: ${named.join(', ')}; this restore would make cluster ${newId}`,
+      `${which}: ${named.join(', ')}; this restore would create cluster ${newId}`,
       count === 1
-        ? 'to replace its data by the backup, stop that etcd first'
-        : `to repair a single broken member, use ${replace}; to go back to the backup, stop etcd on all members first`,
+        ? 'to replace its data with the backup, stop that etcd first'
+        : `to repair a single broken member, use ${replace}; to roll back to the backup, stop etcd on all members first`,
     );
   }
   const busy = peers.find(({ url }) => ownUrls.includes(url));
   if (busy !== undefined) {
     const who = busy.clusterId === undefined ? 'a process' : `a member of cluster ${hex(busy.clusterId)}`;
-    const restored = busy.clusterId === cluster.clusterId ? '; the same restore was already made and started' : '';
+    const restored = busy.clusterId === cluster.clusterId ? '; the same restore was already run and the member was started' : '';
     return refuse(
-      `${who} listens on this machine at ${busy.url}, the peer URL of ${busy.member}${restored}`,
+      `${who} is listening on this host at ${busy.url}, the peer URL of ${busy.member}${restored}`,
       'stop that etcd first: its data directory is in use',
     );
   }
   const started = startedBefore(cluster, targets, [...peers, ...endpoints]);
   if (started !== undefined)
     return refuse(
-      `${started} was already started in cluster ${newId}, which the same restore made and which still runs`,
-      `a restore would lose what ${started} has confirmed to the others since then. Add it as a new member: \`${command('etcd-warden', 'member', 'replace', started)}\`. To make another cluster, use another --attempt`,
+      `${started} was already started in cluster ${newId}, which the same restore created and which is still running`,
+      `a restore would lose the writes that ${started} has acknowledged to the other members since then. Add it as a new member: \`${command('etcd-warden', 'member', 'replace', started)}\`. To create a different cluster, use a different --attempt`,
     );
   return {
     foreign: strangers.map(({ endpoint }) => endpoint),
     notes: [
-      ...named.map((each) => `${each} still runs: stop it before you start a member of the new cluster`),
+      ...named.map((each) => `${each} is still running: stop it before you start a member of the new cluster`),
       ...peers
         .filter(({ clusterId }) => clusterId === undefined)
-        .map(({ member, url, why }) => `a process listens at ${url}, the peer URL of ${member}, but does not name its cluster: ${why}`),
+        .map(
+          ({ member, url, why }) => `a process is listening at ${url}, the peer URL of ${member}, but does not report a cluster ID: ${why}`,
+        ),
       ...strangers.map(
         ({ endpoint, clusterId }) =>
-          `cluster ${hex(clusterId)} answers at ${endpoint}, but uses none of these peer URLs: the restore ignores it`,
+          `cluster ${hex(clusterId)} responds at ${endpoint}, but uses none of these peer URLs: the restore ignores it`,
       ),
     ],
   };
 }
 
 /**
- * @returns a target that already ran in the new cluster. Restored again, it would have its old ids and an empty log.
- *   It could then help to elect a leader that lacks confirmed writes. A target that never ran may still join.
+ * @returns a target that already ran in the new cluster. If restored again, it would have its old IDs and an empty log,
+ *   and could help elect a leader that lacks acknowledged writes. A target that never ran may still join.
  */
 function startedBefore(
   { clusterId, members }: NewCluster,

@@ -29,7 +29,7 @@ async function look(keys: readonly string[], more: BucketContents = {}): Promise
 
 const plain = Array.from({ length: 120 }, (_, index) => `/app/${index}`);
 
-test('a few pages tell whether an API server wrote it, wherever its keys lie', async () => {
+test('a few pages show whether a Kubernetes API server wrote the snapshot, wherever its keys are', async () => {
   expect((await look(plain)).kubernetes).toBe(false);
   expect((await look([])).kubernetes).toBe(false);
   expect((await look(['/registry/pods/default/a', ...plain])).kubernetes).toBe(true);
@@ -38,13 +38,13 @@ test('a few pages tell whether an API server wrote it, wherever its keys lie', a
   expect((await look(['/registrypods', 'compact_rev_key2'])).kubernetes).toBe(false);
 });
 
-test('it does not read the file through', async () => {
+test('the summary does not read the entire file', async () => {
   const few = (await look(plain)).reads;
   const many = (await look(Array.from({ length: 900 }, (_, index) => `/app/${index}`))).reads;
   expect(many).toBeLessThan(few * 2);
 });
 
-test('alarms, users and revision are seen as well', async () => {
+test('the summary includes the alarms, the authentication state and the revision', async () => {
   const { head, auth } = await look(plain, { auth: [['authEnabled', Buffer.from([1])]], alarm: [[encode([1, 7n], [2, 2n]), '']] });
   expect(head).toMatchObject({ revision: 121n, alarms: [{ type: 'CORRUPT' }] });
   expect(auth).toBe(true);

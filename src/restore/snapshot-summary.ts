@@ -1,4 +1,4 @@
-/** Reads a few pages of a snapshot, for the plan and for early refusals. Only reading the whole snapshot proves anything. */
+/** Reads a few pages of a snapshot, for the plan and for early refusals. Only a full read proves that the snapshot is intact. */
 import { openBolt } from '../boltdb/bolt.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { isAuthEnabled } from '../mvcc/auth.ts';
@@ -18,8 +18,8 @@ export interface SnapshotSummary {
 }
 
 /**
- * Samples after the first one. Each may cost a request to a store. In a Kubernetes cluster nearly every record
- * belongs to Kubernetes, so that the first sample is enough.
+ * The number of samples after the first. Each may cost a request to a store. In a Kubernetes cluster nearly every
+ * record belongs to Kubernetes, so the first sample is enough.
  */
 const SAMPLES = 6n;
 
@@ -34,7 +34,7 @@ export async function summarizeSnapshot(file: RandomAccess, signal: AbortSignal)
   };
 }
 
-/** Records are sorted by revision, so equal steps between revisions spread over the file. */
+/** Records are sorted by revision, so samples at equal revision intervals are spread over the file. */
 async function sampleHasKubernetes(records: RecordSource, end: bigint, signal: AbortSignal): Promise<boolean> {
   let begin = 0n;
   for (let sample = 0n; sample <= SAMPLES; sample += 1n) {

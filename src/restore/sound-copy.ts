@@ -1,6 +1,6 @@
 /**
- * Finds a copy with the signed bytes. A plan takes members and addresses from the first pages of a backup, which have no
- * checksum of their own. So the whole copy is read before a plan believes them.
+ * Finds a copy whose bytes match the signature. A plan takes members and addresses from the first pages of a backup,
+ * which have no checksum of their own, so the entire copy is read before the plan trusts them.
  */
 import { hashStored } from '../archive/decode.ts';
 import type { Backup } from '../catalog/types.ts';
@@ -12,9 +12,9 @@ import { command } from '../quote.ts';
 import type { Store } from '../store/types.ts';
 
 /**
- * @param from `store`: only this one
- * @param note gets a sentence about each other copy
- * @returns the name of its store
+ * @param from if `store` is set, only that store is read
+ * @param note receives a message about each rejected copy
+ * @returns the name of the store with the intact copy
  * @throws WardenError `verification-failed`, or the error of the last store
  */
 export async function soundCopy(
@@ -30,7 +30,7 @@ export async function soundCopy(
     hint: `\`${command('etcd-warden', 'show', id)}\` lists its copies`,
   });
   for (const store of storesInOrder(backup, from)) {
-    const message = `comparing ${id} on ${store.name} with its signature`;
+    const message = `verifying ${id} on ${store.name} against its signature`;
     const onProgress = (bytes: number): void => progress({ step: 'read', message, bytes, totalBytes, subject: store.name });
     try {
       const { storedSha256 } = await hashStored(store, key, { signal, onProgress });

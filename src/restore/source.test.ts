@@ -50,7 +50,7 @@ function sink(write?: () => void): RecordingSink {
   return {
     write: async (block) => {
       write?.();
-      // What was given is only lent.
+      // The caller reuses the block, so copy it.
       blocks.push(Buffer.from(block));
       await Promise.resolve();
     },
@@ -83,7 +83,7 @@ function damage(store: MemoryStore, manifest: Manifest): void {
 }
 
 describe('a backup', () => {
-  test('comes as the plain database without its trailer, compared with the manifest', async () => {
+  test('is read as the plain database without its trailer, and checked against the manifest', async () => {
     const { stores, backup, manifest } = await seeded('local');
     const source = sourceOfBackup(backup, stores, undefined, context);
     expect(source).toMatchObject({ name: manifest.id, identity: manifest.id, databaseBytes: database().length, encrypted: false });
@@ -98,7 +98,7 @@ describe('a backup', () => {
     await source.close();
   });
 
-  test('a bad copy is passed over for the next store, and what came of it is forgotten', async () => {
+  test('falls back to the next store if a copy is damaged, and discards what was read so far', async () => {
     const { stores, backup, manifest } = await seeded('local', 'second');
     damage(stores[0]!, manifest);
     const into = sink();
@@ -113,7 +113,7 @@ describe('a backup', () => {
     ]);
   });
 
-  test("with the members' proof the stored bytes are held against the manifest, without it the plain ones", async () => {
+  test("has its stored bytes checked against the manifest if the members' proof exists, and its plain bytes otherwise", async () => {
     const { stores, manifest, backup } = await seeded('local');
     const pour = (changed: Partial<Manifest>, proof = backup.proof): Promise<unknown> =>
       sourceOfBackup({ ...backup, proof, manifest: { ...manifest, ...changed } }, stores, undefined, context).readInto(sink(), signal);
@@ -128,7 +128,7 @@ describe('a backup', () => {
       refusal('content of .* were written'),
     );
     await expect(pour(wrongPlain)).resolves.toBeDefined();
-    // Neither where nobody was asked, nor where the answer cannot be compared.
+    // The plain bytes are checked if there is no proof, or if the proof is not comparable.
     const later = { ...backup.proof!, revision: String(BigInt(manifest.revision) + 1n) };
     await expect(pour(wrongPlain, later)).rejects.toMatchObject(refusal(`content of .*SHA-256 .*${other} was written`));
     const unproved = { ...backup, proof: undefined, manifest: { ...manifest, ...wrongPlain } };
@@ -138,7 +138,7 @@ describe('a backup', () => {
     await expect(pour(wrongStored, later)).resolves.toBeDefined();
   });
 
-  test('when every copy is bad, the last one says why; only the one store that was named counts', async () => {
+  test('fails with the error of the last copy if all copies are bad, and is read only from the specified store', async () => {
     const { stores, backup, manifest } = await seeded('local', 'second');
     damage(stores[0]!, manifest);
     await expect(sourceOfBackup(backup, stores, undefined, context, { store: 'local' }).readInto(sink(), signal)).rejects.toMatchObject({
@@ -152,9 +152,9 @@ describe('a backup', () => {
     await expect(sourceOfBackup(backup, [], undefined, context).readInto(sink(), signal)).rejects.toMatchObject({ code: 'nothing-found' });
   });
 
-  test('a disk that is full is no fault of the copy', async () => {
+  test('is not read from another store when the disk is full', async () => {
     const { stores, backup } = await seeded('local', 'second');
-    const full = new WardenError('disk-full', 'no room');
+    const full = new WardenError('disk-full', 'no space left');
     const into = sink(() => {
       throw full;
     });
@@ -163,12 +163,12 @@ describe('a backup', () => {
       write: () => {
         throw full;
       },
-      restart: () => Promise.reject(new Error('it must not be asked for')),
+      restart: () => Promise.reject(new Error('restart must not be called')),
     };
     await expect(sourceOfBackup(backup, stores, undefined, context).readInto(atOnce, signal)).rejects.toBe(full);
   });
 
-  test('a copy that is longer than its manifest says gives no more than it should before it is refused', async () => {
+  test('that is longer than its manifest states delivers no excess bytes before it is rejected', async () => {
     const { stores, backup } = await seeded('local');
     const shorter = { ...backup, manifest: { ...backup.manifest, plain: { ...backup.manifest.plain, bytes: 4096 + 32 } } };
     const into = sink();
@@ -178,14 +178,14 @@ describe('a backup', () => {
     expect(into.bytes()).toEqual(database().subarray(0, 4096));
   });
 
-  test('who gives up is not kept waiting', async () => {
+  test('stops reading when the caller aborts', async () => {
     const { stores, backup } = await seeded('local', 'second');
     await expect(
       sourceOfBackup(backup, stores, undefined, context).readInto(sink(), AbortSignal.abort(new Error('enough'))),
     ).rejects.toThrow('enough');
   });
 
-  test('fault 75: with a wrong key or none nothing is tried elsewhere', async () => {
+  test('is not read from another store if the decryption key is wrong or missing', async () => {
     const identity = await generateIdentity();
     const stores = [memoryStore('local'), memoryStore('second')];
     seedSnapshot(stores, await sealedSnapshot({ recipients: [await identityToRecipient(identity)] }));
@@ -210,7 +210,7 @@ describe('a file', () => {
   }
   const sha256 = (bytes: Buffer): string => createHash('sha256').update(bytes).digest('hex');
 
-  test('is named by the hash of its database, with a trailer, without one, or compressed', async () => {
+  test('is identified by the hash of its database, with a trailer, without one, or compressed', async () => {
     for (const [name, bytes, trailer] of [
       ['a.db', snapshot.plain, true],
       ['b.db', database(), false],
@@ -235,13 +235,13 @@ describe('a file', () => {
     }
   });
 
-  test('that was damaged after it was written is found out, with and without a trailer', async () => {
+  test('that was damaged after it was written is detected, with and without a trailer', async () => {
     const torn = Buffer.from(snapshot.plain);
     torn[torn.length - 1]! ^= 1;
     const source = await sourceOfFile(write('torn.db', torn), undefined, context);
     await expect(source.readInto(sink(), signal)).rejects.toMatchObject({ code: 'snapshot-hash-mismatch' });
     await source.close();
-    // As with etcdutl, the user can insist. The identity is that of the data, so it is the same on every machine.
+    // As with etcdutl, the user can skip the check. The identity is the hash of the data, so it is the same on every host.
     const bad = Buffer.concat([snapshot.plain, Buffer.from('\n')]);
     for (const bytes of [torn, bad, snapshot.plain.subarray(0, -7)]) {
       const skipped = await sourceOfFile(write('skipped.db', bytes), undefined, context, { skipHashCheck: true });

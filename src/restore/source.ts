@@ -1,4 +1,4 @@
-/** Reads the database of a backup or a file from beginning to end, and compares it with the recorded hashes. */
+/** Reads the database of a backup or a snapshot file sequentially, and checks it against the recorded hashes. */
 import { type ContentOptions, hashPlain, hashSealed } from '../archive/decode.ts';
 import { TRAILER_LENGTH } from '../archive/intake.ts';
 import { openBolt } from '../boltdb/bolt.ts';
@@ -94,7 +94,7 @@ function isProvable({ manifest, proof }: Backup): boolean {
   return proof !== undefined && isComparable(proof, file);
 }
 
-/** An error of the sink. Another copy would not help. */
+/** Wraps an error from the sink, for which trying another copy would not help. */
 class SinkError extends Error {}
 
 async function readCopy(backup: Backup, store: Store, { sink, identities, signal, context }: ReadOptions): Promise<DatabaseRead> {
@@ -115,7 +115,7 @@ async function readCopy(backup: Backup, store: Store, { sink, identities, signal
     onPlain(block) {
       const rest = databaseBytes - at;
       at += block.length;
-      // Leaves out the trailer. The comparison at the end finds a copy that is too long.
+      // Omits the trailer. The final comparison detects a copy that is too long.
       if (rest <= 0) return;
       try {
         return sink.write(block.length > rest ? block.subarray(0, rest) : block)?.catch(refused);
@@ -124,13 +124,14 @@ async function readCopy(backup: Backup, store: Store, { sink, identities, signal
       }
     },
   };
-  // HashKV of the members or an earlier verification proves the content, so only the stored bytes are hashed (docs/decisions/restore-and-members.md).
+  // The members' HashKV or an earlier verification proves the content, so only the stored bytes are hashed
+  // (docs/decisions/restore-and-members.md).
   if (isProvable(backup) || hadSoundContent(backup)) compareSealed(key, manifest, await hashSealed(store, key, options));
   else comparePlain(key, manifest, await hashPlain(store, key, options));
   return { databaseBytes, databaseSha256: manifest.plain.databaseSha256, compared: true, store: store.name };
 }
 
-/** Reads a few pages. Without a good trailer it reads the whole file, because the token of the new cluster needs the hash. */
+/** Reads only a few pages. Without a valid trailer it reads the entire file, because the token of the new cluster needs the hash. */
 export async function sourceOfFile(
   path: string,
   identities: readonly string[] | undefined,
@@ -165,8 +166,8 @@ export async function sourceOfFile(
         const plain = await readSnapshot(file, path, (block) => sink.write(block), { ...context, signal: own }, options);
         const databaseSha256 = plain.databaseSha256.toString('hex');
         if (databaseSha256 !== identity)
-          throw new WardenError('changed-meanwhile', `${path} was changed while it was read`, {
-            hint: 'if an etcd uses the file, stop that etcd and copy the file first',
+          throw new WardenError('changed-meanwhile', `${path} changed while it was being read`, {
+            hint: 'if etcd is using the file, stop etcd and copy the file first',
           });
         return { databaseBytes: plain.databaseBytes, databaseSha256, compared: plain.trailer, store: undefined };
       },

@@ -16,12 +16,12 @@ describe('the members of the backup', () => {
     isLearner,
   });
 
-  test('are those of a plan for which none are named, in the order in which people count them, without learners', () => {
+  test('are used for a plan that specifies no members, in natural sort order and without learners', () => {
     const asBefore = membersAsBefore(wish, [stored('m10'), stored('m2'), stored('m3', true)]);
     expect(asBefore?.initialCluster).toBe('m2=http://m2:2380,m10=http://m10:2380');
   });
 
-  test('do not count where members are named, where one has no usable name, or two have the same', () => {
+  test('are not used if members are specified, or if a name is unusable or duplicated', () => {
     expect(membersAsBefore({ ...wish, initialCluster: THREE }, [stored('m1')])).toBeUndefined();
     expect(membersAsBefore({ ...wish, planOnly: false }, [stored('m1')])).toBeUndefined();
     for (const names of [[], [''], ['a=b'], ['m1', 'm1']])
@@ -33,10 +33,10 @@ describe('the members of the backup', () => {
       ).toBeUndefined();
   });
 
-  test('must be named again for a restore of all, which would otherwise make a single new one', () => {
+  test('must be listed again for --member all, which would otherwise create a single new member', () => {
     const all = { ...wish, planOnly: false, members: ['all'] };
     const three = ['m1', 'm2', 'm3'].map((name) => stored(name));
-    const hint = 'at the same addresses as before: --initial-cluster m1=http://m1:2380,m2=http://m2:2380,m3=http://m3:2380';
+    const hint = 'to keep the previous addresses, use: --initial-cluster m1=http://m1:2380,m2=http://m2:2380,m3=http://m3:2380';
     expect(() => requireNamedMembers(all, three)).toThrow(expect.objectContaining({ code: 'usage', hint }));
     for (const [options, before] of [
       [all, [stored('m1')]],
@@ -47,8 +47,8 @@ describe('the members of the backup', () => {
   });
 });
 
-describe('which members are made here', () => {
-  test('without a word, the one that etcdutl makes', () => {
+describe('the members that are restored on this host', () => {
+  test('without options, the member is the same as the default of etcdutl', () => {
     expect(members({})).toEqual({ initialCluster: new Map([['default', ['http://localhost:2380']]]), names: ['default'] });
     expect([...members({ members: ['m1'] }).initialCluster]).toEqual([['m1', ['http://localhost:2380']]]);
     expect([...members({ members: ['m1'], advertised: 'http://b:2380,http://a:2380' }).initialCluster]).toEqual([
@@ -56,7 +56,7 @@ describe('which members are made here', () => {
     ]);
   });
 
-  test('the only one need not be named; of several, it must be', () => {
+  test('a member must be specified only if the cluster has several', () => {
     expect(members({ initialCluster: 'm1=http://10.0.0.1:2380' }).names).toEqual(['m1']);
     expect(members({ initialCluster: THREE, members: ['m2', 'm3', 'm2'] }).names).toEqual(['m2', 'm3']);
     expect(members({ initialCluster: THREE, members: ['m2,m3'] }).names).toEqual(['m2', 'm3']);
@@ -66,12 +66,12 @@ describe('which members are made here', () => {
     );
   });
 
-  test('a plan speaks of all, and of those that are here only when they are named', () => {
+  test('a plan needs no member, and treats only the specified members as local', () => {
     expect(members({ initialCluster: THREE, planOnly: true }).names).toEqual([]);
     expect(members({ initialCluster: THREE, planOnly: true, advertised: 'http://10.0.0.1:2380' }).names).toEqual([]);
   });
 
-  test('fault 72: a member that is not in the initial cluster is refused, with those that are', () => {
+  test('a member that is not in the initial cluster is refused, and the hint lists the members', () => {
     expect(() => members({ initialCluster: THREE, members: ['m4'] })).toThrow(
       expect.objectContaining({
         code: 'usage',
@@ -81,7 +81,7 @@ describe('which members are made here', () => {
     );
   });
 
-  test('peer URLs that are not those of the initial cluster are refused, as etcdutl does', () => {
+  test('peer URLs that differ from the initial cluster are refused, as in etcdutl', () => {
     expect(members({ initialCluster: THREE, members: ['m1'], advertised: 'http://10.0.0.1:2380' }).names).toEqual(['m1']);
     expect(() => members({ initialCluster: THREE, members: ['m1'], advertised: 'http://10.0.0.9:2380' })).toThrow(
       expect.objectContaining({ code: 'usage', message: expect.stringContaining('http://10.0.0.9:2380') as string }),
@@ -91,15 +91,15 @@ describe('which members are made here', () => {
     );
   });
 
-  test('two members with one URL are refused', () => {
+  test('two members with the same URL are refused', () => {
     expect(() => members({ initialCluster: 'm1=http://a:2380,m2=http://a:2380', members: ['m1'] })).toThrow(
       expect.objectContaining({ code: 'usage', message: 'members m1 and m2 have the same peer URL http://a:2380' }),
     );
   });
 });
 
-describe('where they go', () => {
-  test('the name of the member stands in the path', () => {
+describe('the target directories', () => {
+  test('the member name replaces the placeholder in the path', () => {
     expect(resolveTargets(['m1', 'm2'], 'data/{member}', '/wal/{member}', '/srv')).toEqual([
       { member: 'm1', dataDir: '/srv/data/m1', walDir: '/wal/m1' },
       { member: 'm2', dataDir: '/srv/data/m2', walDir: '/wal/m2' },
@@ -109,13 +109,13 @@ describe('where they go', () => {
     ]);
   });
 
-  test('a name that leads to another folder is refused, unless the path does not contain it', () => {
+  test('a name that points to a different directory is refused, unless the path does not contain it', () => {
     for (const name of ['../victim', 'a/b', '..'])
-      expect(() => resolveTargets([name], '/srv/{member}', undefined, '/')).toThrow(/would lead to another folder/);
+      expect(() => resolveTargets([name], '/srv/{member}', undefined, '/')).toThrow(/would point to a different directory/);
     expect(resolveTargets(['a/b'], '/srv/etcd', undefined, '/')).toMatchObject([{ dataDir: '/srv/etcd' }]);
   });
 
-  test('two in one place are refused, and a WAL in the place of the data', () => {
+  test('a directory that two members share, or that is both data and WAL directory, is refused', () => {
     expect(() => resolveTargets(['m1', 'm2'], '/data', undefined, '/')).toThrow(
       expect.objectContaining({ hint: expect.stringContaining('{member}') as string }),
     );

@@ -1,4 +1,4 @@
-/** Decides which members of the new cluster this machine restores, and to which directories. Pure. */
+/** Decides which members of the new cluster this host restores, and to which directories. Pure. */
 import { basename, dirname, join, resolve } from 'node:path';
 import { parsePeerUrls } from '../etcd/peer-urls.ts';
 import type { StoredMember } from '../mvcc/members.ts';
@@ -9,23 +9,24 @@ import type { BuildTarget } from './types.ts';
 
 export interface MemberOptions {
   readonly initialCluster: string | undefined;
-  /** Each `--member`. May be `all`; may be empty if the cluster has only one member. */
+  /** The values of `--member`. May be `all`, and may be empty if the cluster has only one member. */
   readonly members: readonly string[];
   /** `--initial-advertise-peer-urls` of the restored member. */
   readonly advertised: string | undefined;
-  /** A plan describes all members, so the user need not name those of this machine. */
+  /** A plan describes all members, so the user need not specify the members of this host. */
   readonly planOnly: boolean;
 }
 
 export interface ResolvedMembers {
   readonly initialCluster: InitialCluster;
-  /** Members that are restored on this machine. */
+  /** Members that are restored on this host. */
   readonly names: readonly string[];
 }
 
 /**
- * Fills in the members of the backup for a plan, because after a loss most users want the same cluster on the same machines.
- * @returns undefined when the user named the members, or those of the backup cannot be used
+ * Fills in the members of the backup for a plan, because after a loss most users want the same cluster on the same
+ * hosts.
+ * @returns undefined if the user specified the members, or the members of the backup cannot be used
  */
 export function membersAsBefore(options: MemberOptions, before: readonly StoredMember[]): MemberOptions | undefined {
   if (!options.planOnly || options.initialCluster !== undefined || options.advertised !== undefined) return undefined;
@@ -41,13 +42,13 @@ function initialClusterBefore(before: readonly StoredMember[]): string | undefin
   return voters.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`)).join(',');
 }
 
-/** Without `--initial-cluster`, `all` would be a single new member, although the user expects those of the backup. */
+/** Without `--initial-cluster`, `all` would be a single new member, although the user expects the members of the backup. */
 export function requireNamedMembers({ initialCluster, members, planOnly }: MemberOptions, before: readonly StoredMember[]): void {
   const voters = votersIn(before).length;
   if (initialCluster !== undefined || planOnly || voters < 2 || !members.includes('all')) return;
   throw usageError(
-    `--member all needs --initial-cluster: the backup is of ${voters} members, and their new addresses are unknown`,
-    `at the same addresses as before: ${command('--initial-cluster', initialClusterBefore(before) ?? 'm1=http://10.0.0.1:2380,m2=...')}`,
+    `--member all needs --initial-cluster: the backup is from a cluster of ${voters} members, and their new addresses are unknown`,
+    `to keep the previous addresses, use: ${command('--initial-cluster', initialClusterBefore(before) ?? 'm1=http://10.0.0.1:2380,m2=...')}`,
   );
 }
 
@@ -61,13 +62,16 @@ export function fewerThanBefore({ initialCluster }: ResolvedMembers, before: rea
   const voters = votersIn(before);
   if (initialCluster.size > 1 || voters.length < 2) return [];
   return [
-    `the old cluster had ${voters.length} members (${voters.map(({ name }) => name || 'one without a name').join(', ')}), and the new one has only one: to restore all, name them with --initial-cluster`,
+    `the old cluster had ${voters.length} members (${voters.map(({ name }) => name || 'an unnamed member').join(', ')}), but the new cluster has only one: to restore all members, list them with --initial-cluster`,
   ];
 }
 
 export const PLACEHOLDER = '{member}';
 
-/** The directories of members often differ only by their name. `etcd` is usually that of the program. */
+/**
+ * Member directories often differ only in the member name. A directory called `etcd` is usually named after the
+ * product, not the member.
+ */
 export function patternOf(path: string, member: string): string {
   const folder = basename(path);
   const isNamed = member !== 'etcd' && [member, `${member}.etcd`, `etcd-${member}`].includes(folder);
@@ -100,32 +104,32 @@ export function resolveMembers(options: MemberOptions): ResolvedMembers {
   const names = given.includes('all') || (given.length === 0 && all.length === 1) ? all : given;
   if (names.length === 0 && !options.planOnly)
     throw usageError(
-      `no member was named, and the cluster has ${all.length}`,
-      `give --member with one of ${all.join(', ')}, or with \`all\`; --plan prints the commands for each machine`,
+      `no member was specified, and the cluster has ${all.length} members`,
+      `give --member with one of ${all.join(', ')}, or with \`all\`; --plan prints the commands for each host`,
     );
   const unknown = names.find((name) => !initialCluster.has(name));
   if (unknown !== undefined)
     throw usageError(
       `the initial cluster has no member ${JSON.stringify(unknown)}`,
-      `it has ${all.join(', ')}: --member takes the name before the \`=\` in --initial-cluster`,
+      `its members are ${all.join(', ')}: --member takes the name before the \`=\` in --initial-cluster`,
     );
   if (advertised !== undefined && names.length > 0) requireAdvertised(initialCluster, names, advertised);
   return { initialCluster, names };
 }
 
-/** etcdutl refuses this too. With other URLs, the member would have another id than the other members expect. */
+/** etcdutl also rejects this. With different URLs, the member would get a different ID than the other members expect. */
 function requireAdvertised(initialCluster: InitialCluster, names: readonly string[], advertised: string): void {
   const [name = '', ...more] = names;
   if (more.length > 0)
     throw usageError(
       '--initial-advertise-peer-urls cannot be used for several members',
-      'leave it out: --initial-cluster has the peer URLs',
+      'omit it: --initial-cluster already contains the peer URLs',
     );
   const [said, listed] = [parsePeerUrls(advertised, name).join(','), initialCluster.get(name)?.join(',')];
   if (said !== listed)
     throw usageError(
       `member ${name} has the peer URLs ${listed} in --initial-cluster, but ${said} in --initial-advertise-peer-urls`,
-      'give the same URLs in both: the ids of the members are computed from them',
+      'give the same URLs in both: the member IDs are computed from them',
     );
 }
 
@@ -153,7 +157,7 @@ export function resolveTargets(names: readonly string[], dataDir: string, walDir
             ? `${path} is both the data directory and the WAL directory`
             : `members ${owner} and ${member} have the same directory, ${path}`,
           owner === member
-            ? 'leave out --wal-dir: the WAL is then in the data directory'
+            ? 'omit --wal-dir: the WAL is then in the data directory'
             : `put the member's name into the path: --data-dir /var/lib/etcd-${PLACEHOLDER}`,
         );
       owners.set(path, member);
@@ -161,11 +165,11 @@ export function resolveTargets(names: readonly string[], dataDir: string, walDir
   return targets;
 }
 
-/** The name `../victim` would move the directory to another place. */
+/** A member name such as `../victim` would point the path to a different directory. */
 function refuseOtherFolder(member: string, pattern: string): void {
   if (!member.includes('/') && member !== '.' && member !== '..') return;
   throw usageError(
-    `the member name ${JSON.stringify(member)} cannot be a part of the path ${pattern}, because it would lead to another folder`,
+    `the member name ${JSON.stringify(member)} cannot be used in the path ${pattern}, because it would point to a different directory`,
     `restore this member alone, with --data-dir and a path without ${PLACEHOLDER}`,
   );
 }

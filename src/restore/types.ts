@@ -1,4 +1,4 @@
-/** Types that the parts of a restore share. Member and cluster ids are bigints here and lower-case hex in output. */
+/** Types shared by the parts of a restore. Member and cluster IDs are bigints here and lower-case hex in output. */
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import type { PageSink } from '../boltdb/write/sink.ts';
 import type { Backup } from '../catalog/types.ts';
@@ -13,30 +13,30 @@ export type EtcdMinor = (typeof ETCD_MINORS)[number];
 export interface NewCluster {
   readonly token: string;
   readonly clusterId: bigint;
-  /** Sorted by id. All are voters. */
+  /** Sorted by ID. All members are voters. */
   readonly members: readonly NewMember[];
 }
 
 /** The part of a backup that goes into the new database. */
 export interface Content {
-  /** An older revision that the backup still holds; undefined = the newest one. */
+  /** An older revision that the backup still contains; undefined means the newest revision. */
   readonly revision: bigint | undefined;
-  /** Keep only keys with these prefixes. Empty = keep all. */
+  /** Keep only keys with these prefixes. An empty list keeps all keys. */
   readonly only: readonly Buffer[];
   readonly without: readonly Buffer[];
-  /** Write a new, dense database even if a copy would do. */
+  /** Write a new, defragmented database even if a copy would be enough. */
   readonly defragmented: boolean;
-  /** `auto` raises the revisions when the backup holds keys of Kubernetes, whose clients cache revisions. */
+  /** `auto` bumps the revisions if the backup contains Kubernetes keys, because Kubernetes clients cache revisions. */
   readonly bump: 'auto' | 'none' | { readonly by: bigint };
 }
 
 /** Receives the bytes of a database in file order, without the trailer. */
 export interface DatabaseSink {
-  /** How many more blocks the sink accepts while it still writes the first. */
+  /** How many more blocks the sink accepts while it is still writing the first. */
   readonly ahead?: number | undefined;
   /** The caller may reuse the buffer when this resolves. */
   write(block: Buffer): void | Promise<void>;
-  /** Discards everything, because another copy follows from its beginning. */
+  /** Discards everything written so far, because another copy follows from its start. */
   restart(): Promise<void>;
 }
 
@@ -46,24 +46,24 @@ export interface BuiltInPlace extends PageSink {
 
 export type BuiltPlace = Pick<DatabaseRead, 'databaseBytes' | 'store' | 'provedAt' | 'doubts'>;
 
-/** A backup in stores, or a file. */
+/** A stored backup or a snapshot file. */
 export interface RestoreSource {
   readonly name: string;
   readonly backup: Backup | undefined;
-  /** Part of the new cluster's token: the backup's id, or the SHA-256 of the file's database. */
+  /** Part of the new cluster's token: the backup ID, or the SHA-256 of the file's database. */
   readonly identity: string;
   readonly databaseBytes: number;
   readonly proof: Proof | undefined;
   /** If the backup is encrypted, scratch files must be too. */
   readonly encrypted: boolean;
-  /** Whether a sample of the records has keys of Kubernetes; undefined = no sample was read. */
+  /** Whether a sample of the records contains Kubernetes keys; undefined if no sample was read. */
   readonly kubernetes: boolean | undefined;
   /**
-   * Reads the database, and compares length and SHA-256 at the end. Tries the next copy when one is bad.
+   * Reads the database, and checks its length and SHA-256 at the end. Falls back to the next copy if a copy is bad.
    * @throws WardenError `verification-failed`, `snapshot-hash-mismatch`, `key-missing`, and the error of the last copy
    */
   readInto(sink: DatabaseSink, signal: AbortSignal): Promise<DatabaseRead>;
-  /** For a source that has to build its database: writes it once, in any order, and not also to a scratch file. */
+  /** For a source that has to build its database: writes it directly to the target, in any order, without a scratch copy. */
   readonly buildInto?: ((file: BuiltInPlace, signal: AbortSignal) => Promise<BuiltPlace>) | undefined;
   close(): Promise<void>;
 }
@@ -71,14 +71,14 @@ export interface RestoreSource {
 export interface DatabaseRead {
   readonly databaseBytes: number;
   readonly databaseSha256: string;
-  /** False for a copy of member/snap/db, which has no trailer with a SHA-256. */
+  /** False for a copy of member/snap/db, which has no SHA-256 trailer. */
   readonly compared: boolean;
   readonly store: string | undefined;
-  /** A sentence for each copy that could not be used. */
+  /** A message for each copy that could not be used. */
   readonly skipped?: readonly string[];
-  /** With recorded changes: the last revision at which a member's HashKV was recorded. The data agrees with it. */
+  /** For point-in-time recovery: the last revision at which a member's HashKV was recorded. The data matches that hash. */
   readonly provedAt?: bigint | undefined;
-  /** Sentences about the recorded changes for the user. */
+  /** Warnings about the change log, for the user. */
   readonly doubts?: readonly string[] | undefined;
 }
 
@@ -92,26 +92,26 @@ export interface BuilderChoice {
 export interface BuiltDatabase {
   readonly source: DatabaseRead;
   readonly bytes: number;
-  /** This and the next two fields are as a started member reports them. */
+  /** This field and the next two match what a started member reports. */
   readonly revision: bigint;
   /** -1n when the history was never compacted. */
   readonly compactRevision: bigint;
   readonly hash: number;
   readonly keyCount: number;
-  /** The revision of the snapshot, when the restore raised it. */
+  /** The original revision of the snapshot, if the restore bumped it. */
   readonly raisedFrom: bigint | undefined;
   readonly kubernetes: boolean;
   readonly droppedAlarms: number;
   /** Keys whose lease is missing, so that they never expire. Counted only when an older revision is restored. */
   readonly orphanedLeases: number;
-  /** Prefixes of `only` and `without` that no key begins with. */
+  /** Prefixes in `only` and `without` that match no key. */
   readonly unmatched?: readonly Buffer[];
   readonly builder: Builder;
 }
 
 export interface DatabaseRequest {
   readonly source: RestoreSource;
-  /** Must not exist yet. */
+  /** The file must not exist yet. */
   readonly path: string;
   readonly cluster: NewCluster;
   readonly content: Content;
@@ -125,20 +125,20 @@ export interface DatabaseRequest {
 export interface BuildTarget {
   readonly member: string;
   readonly dataDir: string;
-  /** Undefined = `member/wal` in the data directory. */
+  /** Undefined means `member/wal` in the data directory. */
   readonly walDir: string | undefined;
 }
 
 export interface BuildRequest extends Omit<DatabaseRequest, 'path'> {
-  /** All are on this machine. The backup is read once for all. */
+  /** All targets are on this host. The backup is read once for all of them. */
   readonly targets: readonly BuildTarget[];
-  /** `auto` uses etcdutl if that can do everything that is requested. */
+  /** `auto` uses etcdutl if it supports everything that is requested. */
   readonly builder: 'auto' | Builder;
-  /** Path of etcdutl (3.4: etcdctl); undefined = search the PATH. */
+  /** The path of etcdutl (etcdctl for 3.4); undefined means that the PATH is searched. */
   readonly etcdutl: string | undefined;
   /** Move an existing directory to `NAME.before-restore-TIME`. */
   readonly replace: boolean;
-  /** Undefined = see `ownerOf`. */
+  /** If undefined, `ownerOf` decides. */
   readonly owner: Owner | undefined;
   readonly attempt: number;
 }

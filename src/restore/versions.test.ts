@@ -4,19 +4,19 @@ import { chooseMinor, type VersionFacts } from './versions.ts';
 const minor = (facts: Partial<VersionFacts>): ReturnType<typeof chooseMinor> =>
   chooseMinor({ asked: undefined, backup: undefined, head: undefined, installed: undefined, ...facts });
 
-describe('for which release a directory is built', () => {
-  test('for that of the backup, unless another one is asked for', () => {
+describe('the release that a data directory is built for', () => {
+  test('is the release of the backup, unless a different release is requested', () => {
     expect(minor({ backup: '3.5.9' })).toMatchObject({ minor: '3.5', notes: [] });
     expect(minor({ backup: '3.5.9', asked: '3.6' })).toMatchObject({ minor: '3.6', reason: 'as requested' });
     expect(minor({ backup: '3.6.0-rc.1', asked: 'v3.6.4' })).toMatchObject({ minor: '3.6' });
   });
 
-  test('another etcd on this machine is worth a word', () => {
+  test('a different etcd release on this host gets a note', () => {
     expect(minor({ backup: '3.5.9', installed: '3.6.16' }).notes).toEqual([expect.stringContaining('--etcd-version 3.6')]);
     expect(minor({ backup: '3.5.9', installed: '3.5.35' }).notes).toEqual([]);
   });
 
-  test('a file tells its schema alone, so the etcd on this machine decides where it can', () => {
+  test('a file shows only its schema, so the etcd on this host is preferred if it is compatible', () => {
     const head = { etcdSchema: '3.6+', storageVersion: '3.6.0' } as const;
     expect(minor({ head })).toMatchObject({ minor: '3.6', reason: 'the data was written by etcd 3.6' });
     expect(minor({ head, installed: '3.7.3' })).toMatchObject({ minor: '3.7', notes: [expect.stringContaining('written by etcd 3.6')] });
@@ -25,18 +25,18 @@ describe('for which release a directory is built', () => {
     expect(minor({ head: { etcdSchema: '3.4', storageVersion: undefined } })).toMatchObject({ minor: '3.4' });
   });
 
-  test('a file of a young cluster has only the schema of 3.5, but names its release', () => {
+  test('a file from a new cluster has only the 3.5 schema, but its cluster version gives the release', () => {
     const head = { etcdSchema: '3.5', storageVersion: undefined, clusterVersion: '3.6.0' } as const;
     expect(minor({ head })).toMatchObject({ minor: '3.6', reason: 'the data was written by etcd 3.6' });
     expect(minor({ head: { ...head, clusterVersion: '3.4.0' } })).toMatchObject({ minor: '3.5' });
   });
 
-  test('the next release starts on what the one before left, even 3.4 on 3.3', () => {
+  test('a release accepts data from the previous release, including 3.4 from 3.3', () => {
     expect(minor({ backup: '3.4.23', asked: '3.5' }).minor).toBe('3.5');
     expect(minor({ backup: '3.3.27' }).minor).toBe('3.4');
   });
 
-  test('a later release takes data from 3.4 on in one step', () => {
+  test('data from 3.4 or later can be restored directly for any later release', () => {
     expect(minor({ backup: '3.4.23', asked: '3.6' })).toMatchObject({ minor: '3.6', reason: 'as requested' });
     expect(minor({ backup: '3.4.23', asked: '3.7' }).minor).toBe('3.7');
     const head = { etcdSchema: '3.4', storageVersion: undefined } as const;
@@ -46,13 +46,13 @@ describe('for which release a directory is built', () => {
     );
   });
 
-  test('a newer one on an older is refused', () => {
+  test('restoring for an older release is refused', () => {
     expect(() => minor({ backup: '3.6.4', asked: '3.5' })).toThrow(
       expect.objectContaining({ code: 'refused', message: expect.stringContaining('etcd 3.5 is older') as string }),
     );
   });
 
-  test('what nobody builds for is refused, what is no release is a mistake', () => {
+  test('data from an unsupported release is refused, and an invalid --etcd-version is a usage error', () => {
     expect(() => minor({ backup: '3.8.0' })).toThrow(expect.objectContaining({ code: 'refused' }));
     expect(() => minor({ backup: '3.2.0' })).toThrow(expect.objectContaining({ code: 'refused' }));
     for (const asked of ['3.8', '4.0', 'latest'])
@@ -60,10 +60,10 @@ describe('for which release a directory is built', () => {
     expect(() => minor({})).toThrow(expect.objectContaining({ code: 'usage' }));
   });
 
-  test('an unknown release of the backup gets a note', () => {
+  test('a backup from an unknown release gets a note', () => {
     expect(minor({ backup: 'unknown', asked: '3.6' })).toMatchObject({
       minor: '3.6',
-      notes: ['the release of etcd that wrote the data is unknown'],
+      notes: ['the etcd release that wrote the data is unknown'],
     });
   });
 });

@@ -1,11 +1,11 @@
-/** Chooses the release of etcd that a data directory is built for, and checks that it can start on the backup. Pure. */
+/** Chooses the etcd release that a data directory is built for, and checks that it can start from the backup. Pure. */
 import { type Head, releaseOf } from '../mvcc/head.ts';
 import { refused, usageError } from './errors.ts';
 import { ETCD_MINORS, type EtcdMinor } from './types.ts';
 
 export interface VersionFacts {
   readonly asked: string | undefined;
-  /** Release of the member that made the backup; undefined for a file. */
+  /** The release of the member that sent the backup; undefined for a file. */
   readonly backup: string | undefined;
   readonly head: Pick<Head, 'etcdSchema' | 'storageVersion' | 'clusterVersion'> | undefined;
   readonly installed: string | undefined;
@@ -17,18 +17,18 @@ export interface ChosenMinor {
   readonly notes: readonly string[];
 }
 
-/** From this release on, every later release starts on the data. Tested for each pair with etcd's own tools and servers. */
+/** Every later release can start from data of this release or newer. Each pair was tested with etcd's own tools and servers. */
 const OLDEST = ETCD_MINORS[0];
 
 /**
- * Takes the requested release, else the release of the backup, which needs no migration. A file shows only the release of
- * its schema. So for a file, the etcd on this machine is preferred if it can start on the data.
- * @throws WardenError `usage` for an unknown release, `refused` for one that cannot start on the data
+ * Uses the requested release, or else the release of the backup, which needs no migration. A file shows only the
+ * release of its schema, so for a file the etcd on this host is preferred if it can start from the data.
+ * @throws WardenError `usage` for an unknown release, `refused` for a release that cannot start from the data
  */
 export function chooseMinor({ asked, backup, head, installed }: VersionFacts): ChosenMinor {
   const from = minorOf(backup ?? (head === undefined ? '' : releaseOf(head)));
   const here = installed === undefined ? undefined : minorOf(installed);
-  const unknown = 'the release of etcd that wrote the data is unknown';
+  const unknown = 'the etcd release that wrote the data is unknown';
   if (asked !== undefined) {
     const wanted = minorOf(asked);
     if (wanted === undefined || !isKnown(wanted))
@@ -36,11 +36,11 @@ export function chooseMinor({ asked, backup, head, installed }: VersionFacts): C
     if (from !== undefined) requireStart(from, wanted);
     return { minor: wanted, reason: 'as requested', notes: from === undefined ? [unknown] : [] };
   }
-  if (from === undefined) throw usageError(unknown, 'name the release to restore for, such as --etcd-version 3.6');
+  if (from === undefined) throw usageError(unknown, 'specify the release to restore for, such as --etcd-version 3.6');
   const written = `the data was written by etcd ${backup ?? from}`;
   if (backup === undefined && here !== undefined && isKnown(here) && startsOn(here, from)) {
     const notes = here === from ? [] : [`${written}: etcd ${here} will migrate it when it starts`];
-    return { minor: here, reason: `etcd ${installed} is on this machine, and ${written}`, notes };
+    return { minor: here, reason: `etcd ${installed} is installed on this host, and ${written}`, notes };
   }
   if (!isKnown(from) && numberOf(from) > numberOf(OLDEST))
     throw refused(
@@ -53,7 +53,7 @@ export function chooseMinor({ asked, backup, head, installed }: VersionFacts): C
   const notes =
     here === undefined || here === minor
       ? []
-      : [`etcd ${installed} is on this machine, and the data directories are for etcd ${minor}${add}`];
+      : [`etcd ${installed} is installed on this host, but the data directories are for etcd ${minor}${add}`];
   return { minor, reason: written, notes };
 }
 
@@ -61,11 +61,11 @@ function requireStart(from: string, to: string): void {
   if (startsOn(to, from)) return;
   if (numberOf(to) < numberOf(from))
     throw refused(
-      `the data was written by etcd ${from}, and etcd ${to} is older: etcd supports no restore to an older release`,
-      `restore it for etcd ${from} (--etcd-version ${from}); from 3.6 on, \`etcdctl downgrade\` can then take the running cluster back by one minor version`,
+      `the data was written by etcd ${from}, and etcd ${to} is older: etcd does not support restoring to an older release`,
+      `restore it for etcd ${from} (--etcd-version ${from}); from 3.6 on, \`etcdctl downgrade\` can then downgrade the running cluster by one minor version`,
     );
   throw refused(
-    `the data was written by etcd ${from}, and etcd ${to} may not start on data from before ${OLDEST}`,
+    `the data was written by etcd ${from}, and etcd ${to} may not start from data older than ${OLDEST}`,
     `restore it with the tools of etcd ${from}, start etcd ${from}, and upgrade to ${OLDEST} one minor version at a time`,
   );
 }

@@ -1,6 +1,6 @@
 /**
- * Chooses who builds the database: etcd's own tool or etcd-warden. The tool is preferred, because etcd's developers
- * test it and users trust it. Everything that the tool cannot do is built natively.
+ * Chooses the database builder: etcd's own tool or etcd-warden. The tool is preferred, because the etcd developers test
+ * it and users trust it. Anything that the tool does not support is built natively.
  */
 import { WardenError } from '../../errors.ts';
 import { refused } from '../errors.ts';
@@ -9,13 +9,13 @@ import type { Builder, BuilderChoice, Content, EtcdMinor } from '../types.ts';
 
 export interface BuilderOptions {
   readonly builder: 'auto' | Builder;
-  /** Path of the tool; undefined = search the PATH. */
+  /** The path of the tool; undefined means that the PATH is searched. */
   readonly etcdutl: string | undefined;
   readonly minor: EtcdMinor;
   readonly content: Content;
-  /** The backup has keys of Kubernetes, as far as is known. */
+  /** The backup is known to contain Kubernetes keys. */
   readonly kubernetes: boolean;
-  /** The backup has armed alarms, as far as is known. */
+  /** The backup is known to contain active alarms. */
   readonly alarms: boolean;
 }
 
@@ -36,22 +36,22 @@ export async function chooseBuilder(options: BuilderOptions, signal: AbortSignal
   const tool = restoreTool(minor);
   const found = await findRestoreTool(etcdutl ?? tool, minor, signal);
   if (typeof found === 'string') return native(found);
-  const reason = builder === 'auto' ? `${tool} ${found.version} can do everything that was requested` : 'as requested';
+  const reason = builder === 'auto' ? `${tool} ${found.version} supports everything that was requested` : 'as requested';
   return { name: 'etcdutl', reason, program: found.path };
 }
 
-/** @returns the part of the request that etcd's own tool cannot do; undefined when it can do everything */
+/** @returns why etcd's own tool cannot fulfill the request; undefined if it can */
 export function limitOfTool({ minor, content, kubernetes, alarms }: Omit<BuilderOptions, 'builder' | 'etcdutl'>): string | undefined {
   const tool = restoreTool(minor);
   if (content.revision !== undefined) return `${tool} cannot restore an older revision`;
-  if (content.only.length > 0 || content.without.length > 0) return `${tool} cannot leave keys out`;
+  if (content.only.length > 0 || content.without.length > 0) return `${tool} cannot exclude keys`;
   if (content.defragmented) return `${tool} copies the database without defragmenting it`;
   if (typeof content.bump === 'object' || (content.bump === 'auto' && kubernetes))
-    return `${tool} raises revisions with a record that has an empty key and stays for ever`;
+    return `${tool} bumps revisions by adding a record with an empty key that is never removed`;
   if (alarms) return `${tool} keeps the alarms of the snapshot`;
   return undefined;
 }
 
 export function cannotBuild(reason: string): WardenError {
-  return refused(`the builder etcdutl cannot be used: ${reason}`, 'use --builder native, or leave out --builder');
+  return refused(`the etcdutl builder cannot be used: ${reason}`, 'use --builder native, or omit --builder');
 }

@@ -1,4 +1,4 @@
-/** Builds a member's database with etcd's own tool: etcdutl, and for 3.4 etcdctl. */
+/** Builds a member's database with etcd's own tool: etcdutl, or etcdctl for 3.4. */
 import { spawn } from 'node:child_process';
 import { chmod, open, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,13 +16,13 @@ import type { BuildRequest, BuiltDatabase, DatabaseRead, DatabaseSink, NewCluste
 import { limitOfTool } from './choose.ts';
 
 const KEPT_OUTPUT_BYTES = 16 * 1024;
-/** The tool copies the file, computes its hash, and opens it three times. It may take this long, even on a slow disk. */
+/** The tool copies the file, hashes it, and opens it three times. The timeout allows for that even on a slow disk. */
 const SLOWEST_BYTES_PER_SECOND = 2 * 2 ** 20;
 const EXTRA_TIME_MS = 5 * 60_000;
 
 /**
  * Writes only `staging.database`. The WAL is written natively for every member.
- * @returns the reason if the whole backup shows that the tool cannot build it
+ * @returns the reason if reading the full backup shows that the tool cannot build it
  */
 export async function buildByTool(
   request: BuildRequest,
@@ -86,20 +86,20 @@ async function runTool(path: string, args: readonly string[], bytes: number, sig
   child.on('error', (error) => {
     failure = error;
   });
-  // A killed child emits `error` first. Only after `close` does it no longer write to our folder.
+  // A killed child emits `error` first. It can still write to the staging directory until `close`.
   const code = await new Promise<number | string>((resolve) => {
     child.once('close', (exit, killed) => resolve(exit ?? killed ?? 'an unknown signal'));
   });
   if (signal.aborted) throw asError(signal.reason);
   const hint = 'use --builder native';
-  if (timeout.aborted) throw new WardenError('timeout', `${path} did not end within ${limitMs} ms and was killed`, { hint });
+  if (timeout.aborted) throw new WardenError('timeout', `${path} did not finish within ${limitMs} ms and was killed`, { hint });
   if (code === 0 && failure === undefined) return;
   throw new WardenError('failed', `${path} failed: ${failure?.message ?? lastLine(output)} (${code})`, { hint, cause: failure });
 }
 
 function lastLine(output: string): string {
   const lines = output.split('\n').filter((line) => line.trim() !== '');
-  return lines.findLast((line) => line.startsWith('Error')) ?? lines.at(-1) ?? 'it printed nothing';
+  return lines.findLast((line) => line.startsWith('Error')) ?? lines.at(-1) ?? 'no output';
 }
 
 async function moveDatabase(from: string, to: string): Promise<void> {
@@ -108,12 +108,12 @@ async function moveDatabase(from: string, to: string): Promise<void> {
     await chmod(to, 0o600);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT')
-      throw new WardenError('failed', `the tool reported success, but created no ${from}`);
-    throw await diskError(error, 'take the database of', from, 0);
+      throw new WardenError('failed', `the tool reported success, but did not create ${from}`);
+    throw await diskError(error, 'move the database from', from, 0);
   }
 }
 
-/** Writes the database and its SHA-256, which the tool compares. The source itself may have no trailer. */
+/** Writes the database followed by its SHA-256, which the tool checks. The source itself may have no trailer. */
 async function writePlain(source: RestoreSource, path: string, { signal, progress }: RestoreContext): Promise<DatabaseRead> {
   const { databaseBytes, name } = source;
   const handle = await open(path, 'ax', 0o600).catch(async (error: unknown) => {

@@ -35,7 +35,10 @@ function backup(time: string, revision: number): Manifest {
   return seedBackup(stores, fields);
 }
 
-/** One change a minute, from `begin` on. @param closed when the recorder ended the file */
+/**
+ * Records one change per minute, starting at `begin`.
+ * @param closed when the recorder closed the segment
+ */
 function record(first: number, last: number, begin: string, on: readonly MemoryStore[] = stores, closed?: string): string {
   const { lineage } = eight!;
   const entries: Buffer[] = [];
@@ -72,26 +75,28 @@ async function choose(selector: BackupSelector, notes: string[] = [], ask?: (que
 }
 
 describe('a time without a zone', () => {
-  /** Node reads the zone of the machine anew when TZ changes. */
+  /** Node re-reads the host's time zone when TZ changes. */
   function inZone(zone: string): void {
     vi.stubEnv('TZ', zone);
     onTestFinished(() => void vi.unstubAllEnvs());
   }
 
-  test('each moment is shown in UTC and in local time', async () => {
+  test('the point in time is shown in UTC and in local time', async () => {
     inZone('Asia/Shanghai');
     expect((await choose({ at: '2026-11-22T09:30Z' })).notes[0]).toBe(
-      'the moment is 2026-11-22T09:30:00.000Z, which is 2026-11-22 17:30:00+08:00 in local time',
+      'the point in time is 2026-11-22T09:30:00.000Z, which is 2026-11-22 17:30:00+08:00 in local time',
     );
     inZone('UTC');
-    expect((await choose({ at: '2026-11-22T09:30' })).notes[0]).toBe('the moment is 2026-11-22T09:30:00.000Z, which is also local time');
+    expect((await choose({ at: '2026-11-22T09:30' })).notes[0]).toBe(
+      'the point in time is 2026-11-22T09:30:00.000Z, which is also local time',
+    );
   });
 
   test.each([
     ['Asia/Shanghai', '2026-11-22 17:30', '2026-11-22 17:30+08:00'],
     ['America/New_York', '2026-11-22 09:30', '2026-11-22 09:30-05:00'],
     ['Asia/Kolkata', '2026-11-22 14:00', '2026-11-22 14:00+05:30'],
-  ])('%s: a script gets UTC and a warning if local time means other data', async (zone, at, local) => {
+  ])('%s: a script gets UTC and a warning if local time means different data', async (zone, at, local) => {
     inZone(zone);
     const utc = await choose({ at });
     expect(utc.backup.id).toBe((await choose({ at: `${at}Z` })).backup.id);
@@ -99,7 +104,7 @@ describe('a time without a zone', () => {
     expect((await choose({ at: local })).backup.id).not.toBe(utc.backup.id);
   });
 
-  test('a person is asked, and gets the data that was meant', async () => {
+  test('an interactive user is prompted, and gets the intended data', async () => {
     inZone('Asia/Shanghai');
     for (const [answer, id] of [
       [true, eight!.id],
@@ -112,7 +117,7 @@ describe('a time without a zone', () => {
     }
   });
 
-  test('there is no question if both mean the same data, or if only UTC is possible', async () => {
+  test('there is no prompt if both mean the same data, or if only UTC is possible', async () => {
     const ask = (): never => expect.fail('asked');
     inZone('Asia/Shanghai');
     expect((await choose({ at: '2026-11-22 19:00' }, [], ask)).backup.id).toBe(ten!.id);
@@ -121,7 +126,7 @@ describe('a time without a zone', () => {
     expect((await choose({ at: '2026-11-22 20:00' }, [], ask)).backup.id).toBe(ten!.id);
   });
 
-  test('more than five minutes ahead is refused, and the hint gives the local time', async () => {
+  test('a time more than five minutes in the future is refused, and the hint gives the local time', async () => {
     inZone('Asia/Shanghai');
     await expect(choose({ at: '2026-11-23 04:10' })).rejects.toMatchObject({
       code: 'refused',
@@ -133,13 +138,13 @@ describe('a time without a zone', () => {
   });
 });
 
-describe('the moment that a user means', () => {
-  test('without recorded changes, --at takes the newest backup before the time', async () => {
+describe('choosing the point in time', () => {
+  test('without a change log, --at chooses the newest backup before the time', async () => {
     const chosen = await choose({ at: '2026-11-22T09:30' });
     expect(chosen).toMatchObject({ backup: { id: eight!.id }, moment: undefined, asked: { gapMs: 5_400_000 } });
   });
 
-  test('regression: after the last change of a file, the next one is in the next file', async () => {
+  test('after the last change of a segment, the next change is found in the next segment', async () => {
     record(101, 110, '08:01:00.000', stores, '08:15:00.000');
     record(111, 120, '08:20:00.000');
     const { placed, notes } = await choose({ at: '2026-11-22T08:12' });
@@ -147,7 +152,7 @@ describe('the moment that a user means', () => {
     expect(notes[1]).toContain('and revision 111 at 2026-11-22T08:20:00.000Z');
   });
 
-  test('a time between two writes means the revision before it, and the marks around it are told', async () => {
+  test('a time between two writes means the earlier revision, and the surrounding marks are reported', async () => {
     record(101, 130, '08:01:00.000');
     record(131, 160, '08:31:00.000');
     const { moment, placed, notes, asked } = await choose({ at: '2026-11-22T08:45:30' });
@@ -160,48 +165,48 @@ describe('the moment that a user means', () => {
     expect(asked).toBeUndefined();
   });
 
-  test('in a gap, the nearest moment before it is used, and a command for each side is shown', async () => {
+  test('in a gap, the nearest earlier recovery point is used, and a command for each side is shown', async () => {
     record(101, 130, '08:01:00.000');
     const { moment, notes } = await choose({ at: '2026-11-22T09:30' });
     expect(moment?.revision).toBe(130n);
     expect(notes).toContain(
-      `changes after revision 130 are missing. The nearest moments are before: \`restore ${eight!.id} --revision 130\`, after: \`restore ${ten!.id}\``,
+      `changes after revision 130 are missing. Nearest recovery points: earlier \`restore ${eight!.id} --revision 130\`, later \`restore ${ten!.id}\``,
     );
   });
 
-  test('a revision in a gap is refused with the nearest ones, and a backup is not', async () => {
+  test('a revision in a gap is refused with the nearest recovery points, but a backup after the gap is accepted', async () => {
     record(101, 130, '08:01:00.000');
     await expect(choose({ revision: 200n })).rejects.toMatchObject({
       code: 'revision-compacted',
-      hint: `the nearest moments are before it: \`restore ${eight!.id} --revision 130\`, after it: \`restore ${ten!.id}\``,
+      hint: `nearest recovery points: earlier \`restore ${eight!.id} --revision 130\`, later \`restore ${ten!.id}\``,
     });
     expect((await choose({ reference: ten!.id })).moment).toBeUndefined();
     expect((await choose({ revision: 300n })).backup.id).toBe(ten!.id);
   });
 
-  test('a revision that a newer history has too is named for both', async () => {
+  test('a note reports that a newer history has the same revision', async () => {
     record(101, 130, '08:01:00.000');
     const fields = { time: '2026-11-22T12:00:00.000Z', lineage: LINEAGE_TWO, compactRevision: '0', revision: '140', marks: [] };
     const { id } = seedBackup(stores, fields);
     const { moment, notes } = await choose({ revision: 120n });
     expect(moment).toMatchObject({ backup: { id: eight!.id }, revision: 120n });
-    expect(notes).toContain(`a newer history of the cluster has a revision 120 too: \`restore ${id} --revision 120\``);
+    expect(notes).toContain(`a newer history of the cluster also has a revision 120: \`restore ${id} --revision 120\``);
     expect((await choose({ revision: 135n })).backup.id).toBe(id);
   });
 
-  test('the command for another machine names the backup and the revision', async () => {
+  test('a backup ID and a revision, as in the command for another host, select the recovery point', async () => {
     record(101, 130, '08:01:00.000');
     expect((await choose({ reference: eight!.id, revision: 120n })).moment).toMatchObject({ backup: { id: eight!.id }, revision: 120n });
   });
 
-  test('--latest tells that later changes are stored', async () => {
+  test('--latest reports that later changes are stored', async () => {
     record(301, 310, '10:01:00.000');
     const { moment, notes } = await choose({ latest: true });
     expect(moment).toBeUndefined();
-    expect(notes.join()).toContain(`repeat the command with \`${ten!.id} --revision 310\` in place of --latest`);
+    expect(notes.join()).toContain(`rerun the command with \`${ten!.id} --revision 310\` instead of --latest`);
   });
 
-  test('a damaged backup is replaced by an older one with recorded changes', async () => {
+  test('the fallback for a damaged backup is an older backup with the change log', async () => {
     expect((await choose({ latest: true })).substitute).toBeUndefined();
     record(101, 310, '08:01:00.000');
     const newest = { id: eight!.id, revision: 310n };
@@ -214,7 +219,7 @@ describe('the moment that a user means', () => {
     expect(withOlder(damage, [], newest)).toMatchObject({ hint: expect.stringContaining(`\`${eight!.id} --revision 310\``) });
   });
 
-  test('a later backup that is known to be damaged is named', async () => {
+  test('a note reports a later backup that is known to be damaged', async () => {
     record(101, 310, '08:01:00.000');
     for (const store of stores)
       seedCheck([store], { id: ten!.id, kind: 'verify', outcome: 'failed', reason: 'page 7 is torn', store: store.name });
@@ -224,7 +229,7 @@ describe('the moment that a user means', () => {
     expect((await choose({ revision: 250n })).notes.join()).not.toContain(ten!.id);
   });
 
-  test('a damaged segment is read from another store; without one, the error names it and the moment before it', async () => {
+  test('a damaged segment is read from another store; if no copy is intact, the error names the segment and the previous recovery point', async () => {
     const key = record(101, 130, '08:01:00.000');
     const { body, modified } = stores[0]!.objects.get(key)!;
     stores[0]!.objects.set(key, { body: body.subarray(0, body.length - 9), modified });

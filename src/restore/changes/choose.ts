@@ -1,4 +1,4 @@
-/** Chooses the moment that a user means: an exact one if there are recorded changes, otherwise a backup. */
+/** Chooses the point in time to restore: an exact one if there is a change log, otherwise a backup. */
 import { findBackup, periodOf } from '../../catalog/find.ts';
 import { isImported, type Backup, type Catalog, type Trust } from '../../catalog/types.ts';
 import {
@@ -22,26 +22,26 @@ import { ChangesError } from './errors.ts';
 import { momentOf } from './moment-of.ts';
 import { bothTimes, inLocalTime, refuseFuture } from './zone.ts';
 
-/** An older backup, with the recorded changes up to this revision. */
+/** An older backup, with the change log replayed up to this revision. */
 export interface Substitute {
   readonly id: string;
   readonly revision: bigint;
 }
 
 export interface ChosenMoment extends ChosenBackup {
-  /** Undefined: the backup alone is enough. */
+  /** Undefined if the backup alone is enough. */
   readonly moment: Moment | undefined;
-  /** How exact the time is, if the user gave one and there are changes. */
+  /** The time marks around the requested time, if the user gave a time and there is a change log. */
   readonly placed: PlacedTime | undefined;
-  /** For a damaged backup. It loses less than an older backup alone. */
+  /** The fallback if the backup is damaged. It loses less data than an older backup alone. */
   readonly substitute?: Substitute | undefined;
 }
 
 export interface ChooseMomentOptions extends ReadSegmentOptions {
   readonly now: Date;
-  /** The words of a command that uses a backup, for the user to copy. */
+  /** Formats a command that uses a backup, for the user to copy. */
   readonly command: (...words: readonly string[]) => string;
-  /** Asks the user. Undefined without a terminal. */
+  /** Prompts the user for confirmation. Undefined without a terminal. */
   readonly ask?: ((question: string) => Promise<boolean>) | undefined;
 }
 
@@ -51,13 +51,13 @@ interface Base {
   readonly first: bigint;
 }
 
-/** Backups and changes of one lineage. */
+/** The backups and change log segments of one lineage. */
 interface History {
   readonly bases: readonly Base[];
   readonly segments: readonly StoredSegment[];
 }
 
-/** Of all lineages. */
+/** The backups and change log segments of all lineages. */
 interface Known {
   readonly catalog: Catalog;
   readonly segments: readonly StoredSegment[];
@@ -71,7 +71,7 @@ export async function chooseMoment(catalog: Catalog, selector: BackupSelector, g
   refuseFuture(time, options.now);
   const chosen = await choose(catalog, selector, time, options);
   const { chosen: meant, time: read, notes } = await inMeantZone(catalog, selector, { time, chosen }, options);
-  return { ...meant, notes: [`the moment is ${bothTimes(askedMs(read, options.now))}`, ...notes, ...meant.notes] };
+  return { ...meant, notes: [`the point in time is ${bothTimes(askedMs(read, options.now))}`, ...notes, ...meant.notes] };
 }
 
 interface Reading {
@@ -79,7 +79,7 @@ interface Reading {
   readonly chosen: ChosenMoment;
 }
 
-/** If the time names no zone, and local time means other data: asks which one is meant, or warns. */
+/** If the time has no zone, and local time would select different data, prompts for the intended zone or warns. */
 async function inMeantZone(
   catalog: Catalog,
   selector: BackupSelector,
@@ -99,9 +99,9 @@ async function inMeantZone(
   }
   const [dataUtc, dataLocal] = [dataOf(utc.chosen), dataOf(chosen)];
   if (dataUtc === dataLocal) return { ...utc, notes: [] };
-  const question = `${utc.time} names no time zone. In UTC it means ${dataUtc}, in local time (${local}) ${dataLocal}. Use local time?`;
+  const question = `${utc.time} has no time zone. In UTC it means ${dataUtc}, in local time (${local}) ${dataLocal}. Use local time?`;
   if (options.ask !== undefined) return { ...((await options.ask(question)) ? { time: local, chosen } : utc), notes: [] };
-  const warning = `${utc.time} names no time zone and was read as UTC. In local time it would mean other data, ${dataLocal}: for that, give '${local}'`;
+  const warning = `${utc.time} has no time zone and was interpreted as UTC. In local time it would mean different data, ${dataLocal}: for that, give '${local}'`;
   return { ...utc, notes: [warning] };
 }
 
@@ -109,7 +109,7 @@ function dataOf({ backup, moment, revision }: ChosenMoment): string {
   return `revision ${moment?.revision ?? revision ?? backup.manifest.revision} of ${backup.id}`;
 }
 
-/** The changes after a backup that the user accepts without a signature need none either. */
+/** If the user accepts a backup without a signature, the changes after it need no signature either. */
 export function trustInChanges({ trust }: Pick<Catalog, 'trust'>): Trust | undefined {
   return trust?.except.length === 0 ? trust : undefined;
 }
@@ -134,7 +134,7 @@ async function choose(
   if (ways > 1 || (ways === 0 && revision === undefined) || (time !== undefined && revision !== undefined)) return asBackup();
   const { segments, unreachable } = await readStoredChanges(stores, catalog.cluster, signal);
   if (segments.length === 0) return asBackup();
-  const missing = unreachable.map(({ store, error }) => `store ${store} may hold more changes, but cannot be read: ${error.message}`);
+  const missing = unreachable.map(({ store, error }) => `store ${store} may contain more changes, but cannot be read: ${error.message}`);
   const known = { catalog, segments };
   const historyOf = (lineage: string, among?: readonly Backup[]): History => historyIn(known, lineage, among);
   if (time !== undefined) return (await byTime(known, time, historyOf, options)) ?? asBackup(missing);
@@ -155,7 +155,7 @@ async function choose(
   return byRevision(known, revision!, historyOf, { ...options, missing, asBackup });
 }
 
-/** @param among undefined = all good backups */
+/** @param among defaults to all eligible backups */
 function historyIn({ catalog, segments }: Known, lineage: string, among: readonly Backup[] = catalog.backups.filter(isFit)): History {
   return {
     bases: among
@@ -195,7 +195,7 @@ async function byTime(
   options: ChooseMomentOptions,
 ): Promise<ChosenMoment | undefined> {
   const timeMs = askedMs(time, options.now);
-  // The clock of a backup with a doubtful time tells nothing about its revisions either.
+  // If the time of a backup is uncertain, so are the time marks of its revisions.
   const own = known.catalog.backups.filter((backup) => !isImported(backup) && backup.doubt === undefined);
   const lineage = own.findLast((backup) => backup.timeMs <= timeMs)?.manifest.lineage;
   if (lineage === undefined) return undefined;
@@ -218,8 +218,8 @@ async function byTime(
   const gap = after === undefined ? next !== undefined : after > revision + 1n;
   const asked = new Date(timeMs).toISOString();
   const nearby = [
-    `before: \`${commandFor(revision, history, options)}\``,
-    `after: \`${next === undefined ? commandFor(after ?? revision, history, options) : options.command(next.id)}\``,
+    `earlier \`${commandFor(revision, history, options)}\``,
+    `later \`${next === undefined ? commandFor(after ?? revision, history, options) : options.command(next.id)}\``,
   ];
   return toRevision(
     known,
@@ -229,15 +229,15 @@ async function byTime(
       ...(revision === placed.before.revision
         ? [`revision ${revision} is the last one known to exist at ${asked}: ${exactness(placed)}`]
         : [
-            `revision ${placed.before.revision} existed at ${asked}, but its changes are lost; revision ${revision} is the nearest one before it`,
+            `revision ${placed.before.revision} existed at ${asked}, but its changes are lost; revision ${revision} is the nearest earlier revision`,
           ]),
-      ...(gap ? [`changes after revision ${revision} are missing. The nearest moments are ${nearby.join(', ')}`] : []),
+      ...(gap ? [`changes after revision ${revision} are missing. Nearest recovery points: ${nearby.join(', ')}`] : []),
     ],
     placed,
   );
 }
 
-/** The time of a damaged change is unknown, so only the newest backup before it is certain. */
+/** The time of a damaged change is unknown, so the only safe suggestion is the newest backup before the requested time. */
 function withNewest(error: unknown, bases: readonly Base[], timeMs: number, { command }: ChooseMomentOptions): unknown {
   const newest = bases.findLast(({ backup }) => backup.timeMs <= timeMs);
   if (!(error instanceof WardenError) || error.code !== 'changes-damaged' || newest === undefined) return error;
@@ -245,7 +245,7 @@ function withNewest(error: unknown, bases: readonly Base[], timeMs: number, { co
   return new ChangesError(
     error.code,
     error.message,
-    `the newest backup before the time is at revision ${newest.revision}: \`${command(id)}\``,
+    `the newest backup before the requested time is at revision ${newest.revision}: \`${command(id)}\``,
     error,
   );
 }
@@ -253,11 +253,11 @@ function withNewest(error: unknown, bases: readonly Base[], timeMs: number, { co
 function exactness({ before, after }: PlacedTime): string {
   const text = ({ timeMs }: TimeMark): string => new Date(timeMs).toISOString();
   return after === undefined
-    ? `it was seen at ${text(before)}, and no later one is stored`
-    : `it was seen at ${text(before)}, and revision ${after.revision} at ${text(after)}`;
+    ? `it was observed at ${text(before)}, and no later revision is stored`
+    : `it was observed at ${text(before)}, and revision ${after.revision} at ${text(after)}`;
 }
 
-/** Reads the marks of the segment that was being written at this time, and of the next one if needed. */
+/** Reads the marks of the segment that was being written at this time, and of the next segment if needed. */
 async function marksNear(segments: readonly StoredSegment[], timeMs: number, options: ReadSegmentOptions): Promise<TimeMark[]> {
   const row = coverage(segments).flatMap(({ first, last }) => chooseSegments(segments, first - 1n, last) ?? []);
   // A segment is stored soon after its last change, unless the store was down.
@@ -285,7 +285,7 @@ function toRevision(
 ): ChosenMoment {
   const { catalog, segments } = known;
   const { backup, revision: newest } = way.base;
-  // A person wonders why a later backup is not the beginning.
+  // Include the later backups that were skipped, so that the notes explain why they are not the base.
   const among = catalog.backups.filter(
     (each) =>
       each === backup || (each.manifest.lineage === backup.manifest.lineage && BigInt(each.manifest.revision) <= revision && !isFit(each)),
@@ -293,7 +293,7 @@ function toRevision(
   const chosen = explain(catalog, backup, revision < newest ? revision : undefined, among);
   const moment =
     way.segments.length === 0 ? undefined : momentOf(way, revision, { backups: catalog.backups, segments, trust: trustInChanges(catalog) });
-  const added = moment && `the data is ${backup.id} (revision ${newest}) with the changes up to revision ${revision}`;
+  const added = moment && `the data is ${backup.id} (revision ${newest}) with the change log replayed up to revision ${revision}`;
   return {
     ...chosen,
     notes: [...notes, ...(added === undefined ? [] : [added]), ...chosen.notes],
@@ -303,14 +303,14 @@ function toRevision(
   };
 }
 
-/** After a restore or a step back, a revision can exist twice. */
+/** After a restore or a rollback, the same revision can exist in two histories. */
 function twoHistories(revision: bigint, newer: Way<Base, StoredSegment> | undefined, { command }: ChooseMomentOptions): string[] {
   if (newer === undefined) return [];
   const { id } = newer.base.backup;
-  return [`a newer history of the cluster has a revision ${revision} too: \`${command(id, '--revision', String(revision))}\``];
+  return [`a newer history of the cluster also has a revision ${revision}: \`${command(id, '--revision', String(revision))}\``];
 }
 
-/** A later backup that still has the revision in its history. */
+/** Finds a later backup whose history still contains the revision. */
 function holderOf(revision: bigint, { bases }: History): Way<Base, StoredSegment> | undefined {
   const base = bases.find((each) => each.first <= revision && revision <= each.revision);
   return base && { base, segments: [] };
@@ -325,14 +325,14 @@ function laterChanges(backup: Backup, history: History): string[] {
   const own = BigInt(backup.manifest.revision);
   const last = restorableRanges(history.bases, history.segments).at(-1)?.last ?? own;
   if (last <= own) return [];
-  // The command that runs has further flags, so only its source changes.
+  // The user's command has other flags, so suggest only the part that selects the source.
   const source = commandFor(last, history, { command: (...words) => words.join(' ') });
   return [
-    `NEWER DATA EXISTS: changes are stored up to revision ${last}. To have them too, repeat the command with \`${source}\` in place of --latest`,
+    `NEWER DATA EXISTS: the change log extends to revision ${last}. To include it, rerun the command with \`${source}\` instead of --latest`,
   ];
 }
 
-/** @param revision the wanted one; undefined = the newest */
+/** @param revision the requested revision; undefined means the newest */
 function substituteFor({ id, manifest }: Backup, revision: bigint | undefined, known: Known): Substitute | undefined {
   const { bases, segments } = historyIn(known, manifest.lineage);
   const others = bases.filter(({ backup }) => backup.id !== id);
@@ -345,11 +345,11 @@ function lost(revision: bigint, history: History, options: ChooseMomentOptions):
   const ranges = restorableRanges(history.bases, history.segments);
   const { before, after } = nearest(ranges, revision);
   const hints = [
-    ...(before === undefined ? [] : [`before it: \`${commandFor(before, history, options)}\``]),
-    ...(after === undefined ? [] : [`after it: \`${commandFor(after, history, options)}\``]),
+    ...(before === undefined ? [] : [`earlier \`${commandFor(before, history, options)}\``]),
+    ...(after === undefined ? [] : [`later \`${commandFor(after, history, options)}\``]),
   ];
   const code = after === undefined ? 'revision-future' : 'revision-compacted';
-  return new WardenError(code, `neither a verified backup nor the recorded changes hold revision ${revision}`, {
-    hint: hints.length === 0 ? '`etcd-warden list` shows all backups' : `the nearest moments are ${hints.join(', ')}`,
+  return new WardenError(code, `neither a verified backup nor the change log contains revision ${revision}`, {
+    hint: hints.length === 0 ? '`etcd-warden list` shows all backups' : `nearest recovery points: ${hints.join(', ')}`,
   });
 }

@@ -1,4 +1,4 @@
-/** Builds the database of a moment in scratch files: the backup, and the changes after it. */
+/** Builds the database for a point in time in scratch files, from a backup and the change log after it. */
 import { randomInt } from 'node:crypto';
 import { type Bolt, openBolt } from '../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
@@ -21,7 +21,7 @@ import { settleRivals } from './rivals.ts';
 import type { Moment } from './types.ts';
 
 export interface MomentInputs {
-  /** Of the backups. */
+  /** The stores that contain the backups. */
   readonly stores: readonly Store[];
   readonly changeStores: readonly Store[];
   readonly identities: readonly string[] | undefined;
@@ -47,7 +47,10 @@ export function isEncrypted({ backup, segments }: Moment): boolean {
   return backup.manifest.stored.encryption !== 'none' || segments.some(({ encrypted }) => encrypted);
 }
 
-/** In a scratch file. @throws WardenError as {@link buildMomentInto} */
+/**
+ * Builds the database in a scratch file.
+ * @throws WardenError as {@link buildMomentInto}
+ */
 export async function buildMoment(moment: Moment, inputs: MomentInputs, context: SourceContext): Promise<MomentDatabase> {
   const encrypted = isEncrypted(moment);
   const scratch = inspectScratch(scratchFolder(context.config), { encrypted });
@@ -94,7 +97,7 @@ async function build(file: BuiltInPlace, moment: Moment, inputs: MomentInputs, c
       blocks: readSegmentBlocks(segments, { ...inputs, stores: inputs.changeStores, trust: moment.trust, signal }),
       sink: file,
       signal,
-      onRecords: (count) => progress({ step: 'build', message: `adding the changes up to revision ${revision}: ${count} records` }),
+      onRecords: (count) => progress({ step: 'build', message: `replaying the change log up to revision ${revision}: ${count} records` }),
       onHash: (entry) => (hash = entry),
       onDamageBehind: (error) =>
         doubts.push(`the changes after revision ${revision} are damaged, so some leases may lack their TTL: ${error.message}`),
@@ -104,14 +107,14 @@ async function build(file: BuiltInPlace, moment: Moment, inputs: MomentInputs, c
     });
     const db = await openBolt(readAhead(file.access(databaseBytes)), signal);
     const isProvable = hash !== undefined && isComparable(hash, backup);
-    if (isProvable) progress({ step: 'check', message: `comparing the data with HashKV of a member at revision ${hash!.revision}` });
+    if (isProvable) progress({ step: 'check', message: `comparing the data with a member's HashKV at revision ${hash!.revision}` });
     const failure = isProvable ? await whyUnproved(db, hash!, moment, { scratch, signal }) : undefined;
     const provedAt = isProvable && failure === undefined ? hash!.revision : undefined;
-    // Two histories explain a wrong hash.
+    // Check this first, because mixed histories would explain a hash mismatch.
     const otherHistory = await history.check(db, provedAt, signal);
     if (failure !== undefined) throw failure;
     doubts.push(...[otherHistory, history.unlinked(provedAt)].filter((each) => each !== undefined));
-    // A command that prints notes at once needs no list.
+    // A command that prints notes immediately does not need them in the result.
     if (inputs.note !== undefined) for (const doubt of doubts.splice(0)) inputs.note(doubt);
     return { databaseBytes, store, provedAt, doubts };
   } finally {
@@ -141,12 +144,12 @@ function readBase(
   );
 }
 
-/** A member that never compacted says -1, and the backup of such a one 0. */
+/** A member that has never compacted reports -1, while its backup records 0. */
 function isComparable({ compactRevision }: HashEntry, { manifest }: Backup): boolean {
   return (compactRevision > 0n ? compactRevision : 0n) >= BigInt(manifest.compactRevision);
 }
 
-/** @returns the error for data that differs from what a member had */
+/** @returns an error if the data differs from what a member had */
 async function whyUnproved(
   db: Bolt,
   { revision, compactRevision, hash }: HashEntry,
@@ -157,8 +160,8 @@ async function whyUnproved(
   if (found === hash) return undefined;
   return new ChangesError(
     'verification-failed',
-    `HashKV at revision ${revision} is ${found}, but a member of the cluster answered ${hash}`,
-    `the recorded changes differ from the data of the cluster: restore a backup without them, such as ${backup.id}`,
+    `HashKV at revision ${revision} is ${found}, but a member of the cluster reported ${hash}`,
+    `the change log does not match the cluster's data: restore a backup without the change log, such as ${backup.id}`,
   );
 }
 

@@ -1,6 +1,6 @@
 import { WardenError, type ErrorCode } from '../../errors.ts';
 
-/** The fault is in the recorded changes. Its hint names what can be restored, so older backups are no better answer. */
+/** A fault in the change log. The hint already says what can be restored, so no older backups are suggested. */
 export class ChangesError extends WardenError {
   constructor(code: ErrorCode, sentence: string, hint: string, cause?: unknown) {
     super(code, sentence, { hint, cause });

@@ -1,4 +1,4 @@
-/** Collects what a restore needs to judge the changes that it adds to a backup. Pure. */
+/** Collects what a restore needs to validate the changes that it replays onto a backup. Pure. */
 import type { Backup } from '../../catalog/types.ts';
 import type { Way } from '../../changes/moment.ts';
 import type { StoredSegment } from '../../changes/stored.ts';
@@ -10,7 +10,7 @@ interface Known {
   readonly trust: Moment['trust'];
 }
 
-/** @param known of all lineages */
+/** @param known the backups and segments of all lineages */
 export function momentOf(
   { base: { backup }, segments }: Way<{ readonly backup: Backup; readonly revision: bigint; readonly first: bigint }, StoredSegment>,
   revision: bigint,

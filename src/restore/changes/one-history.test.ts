@@ -25,14 +25,14 @@ function built(): Promise<Bolt> {
   return openBolt({ size: bytes.length, read: async (offset, length) => bytes.subarray(offset, offset + length) });
 }
 
-/** Of the records up to 50. */
+/** Returns the fingerprints of the records up to revision 50. */
 function fingerprints(text: string): readonly string[] {
   const tail = new Tail(saltOf(manifest));
   tail.add(recordsOf(changes(text).slice(0, 50)).map(([key, value], index) => ({ main: BigInt(index + 1), key, value })));
   return tail.records;
 }
 
-/** A segment that begins after revision 50, and names the records before it. */
+/** Checks a segment that starts after revision 50 and identifies the records before it. */
 async function checked(text: string, provedAt: bigint | undefined): Promise<string | undefined> {
   const history = new OneHistory({ backup, segments: [], revision: 60n, trust: undefined });
   history.notes.onComplete(50n);
@@ -41,17 +41,17 @@ async function checked(text: string, provedAt: bigint | undefined): Promise<stri
   return history.check(await built(), provedAt, signal);
 }
 
-describe('changes that name the records before them', () => {
-  test('continue the same records', async () => {
+describe('changes that identify the records before them', () => {
+  test('are accepted after the same records', async () => {
     expect(await checked('built', undefined)).toBeUndefined();
   });
 
-  test('are refused after others, also if a member had the same data before them', async () => {
+  test('are refused after different records, even if a member had the same data before the changes', async () => {
     for (const provedAt of [undefined, 30n, 50n])
       await expect(checked('other', provedAt)).rejects.toMatchObject({ message: expect.stringContaining('mix two histories') });
   });
 
-  test('are right if a member had the same data after them', async () => {
+  test('are accepted if a member had the same data after the changes', async () => {
     expect(await checked('other', 55n)).toBeUndefined();
   });
 });

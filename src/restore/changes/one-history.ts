@@ -1,6 +1,6 @@
 /**
- * Checks that a backup and the changes after it have one history. A cluster that went back to an earlier
- * state gives the same revisions to other changes, and older releases recorded both under one name.
+ * Checks that a backup and the changes after it belong to the same history. After a rollback, etcd reuses revision
+ * numbers for different writes, and older etcd-warden releases recorded both histories under one lineage.
  */
 import type { Bolt, Bucket } from '../../boltdb/bolt.ts';
 import { compareFingerprints, fingerprintOf, saltOf } from '../../catalog/fingerprints.ts';
@@ -11,15 +11,15 @@ import { parseFingerprint } from '../../format/fingerprint.ts';
 import type { Moment } from './types.ts';
 import { ChangesError } from './errors.ts';
 
-/** Later backups whose fingerprints are compared: their samples are densest near their own revision. */
+/** How many later backups have their fingerprints compared. A backup's samples are densest near its own revision. */
 const MOST_LATER = 8;
 
 export class OneHistory {
   readonly #moment: Moment;
   readonly #salt: string;
-  /** Fingerprints of records that the changes continue, and the last revision before these changes. */
+  /** Maps the fingerprint of each record that the changes continue from to the last revision before those changes. */
   readonly #links = new Map<string, bigint>();
-  /** The last revision before each segment, and whether the segment tells what it continues. */
+  /** The last revision before each segment, and whether the segment identifies the records that it continues from. */
   readonly #segments: { readonly after: bigint; readonly isComparable: boolean; linked: boolean }[] = [];
   #reached: bigint;
 
@@ -34,7 +34,7 @@ export class OneHistory {
     return this.#reached;
   }
 
-  /** For the build of the database. */
+  /** The callbacks for the database build. */
   get notes(): Required<Pick<BuildOptions, 'onComplete' | 'onSegment' | 'onEarlier' | 'onCommon'>> {
     return {
       onComplete: (revision) => (this.#reached = revision),
@@ -51,21 +51,21 @@ export class OneHistory {
   }
 
   /**
-   * Older releases recorded on after a step back, without a trace in the changes.
+   * Older releases kept recording after a rollback, without leaving a trace in the change log.
    * @param provedAt the last revision at which a member had the same data
    */
   unlinked(provedAt: bigint | undefined): string | undefined {
     const first = this.#segments.find(({ after, linked }) => !linked && (provedAt === undefined || after >= provedAt));
     return (
       first &&
-      `nothing tells whether the changes after revision ${first.after} continue the same history, because an older release recorded them, or etcd had compacted those before them: check some values`
+      `cannot determine whether the changes after revision ${first.after} continue the same history, because an older release recorded them, or etcd had compacted the preceding revisions: spot-check some values`
     );
   }
 
   /**
    * @param db the database that was built
-   * @param provedAt the last revision at which a member had the same data. This counts more than the records of a backup
-   * @returns a sentence for the user if it is unknown whether later backups continue this history
+   * @param provedAt the last revision at which a member had the same data. This outweighs the records of a backup
+   * @returns a warning for the user if it is unknown whether later backups continue this history
    * @throws WardenError `changes-damaged`
    */
   async check(db: Bolt, provedAt: bigint | undefined, signal: AbortSignal): Promise<string | undefined> {
@@ -73,7 +73,7 @@ export class OneHistory {
     const records = await db.bucket('key', signal);
     if (records === undefined) return undefined;
     const head = { revision, compactRevision: BigInt(backup.manifest.compactRevision) };
-    // A hash says nothing about the changes after it.
+    // A hash does not prove the changes after its revision.
     const unproved = [...this.#links].filter(([, after]) => provedAt === undefined || after >= provedAt).map(([text]) => text);
     const links = await compareFingerprints(unproved, records, head, { salt: this.#salt, signal });
     if (links.kind === 'other') throw this.#mixed(links.reason);
@@ -82,12 +82,12 @@ export class OneHistory {
     for (const each of nearest) {
       const { newest, same, reason } = await this.#compareLater(each, records, head, signal);
       if (reason === undefined) continue;
-      // Newer records are of the history of the later backup, and older ones are not.
+      // The newer records belong to the history of the later backup, but the older records do not.
       if (newest === 'same' && (provedAt === undefined || same! > provedAt)) throw this.#mixed(`${reason} as in backup ${each.id}`);
       doubt ??=
         newest === 'same'
-          ? `${reason} as in backup ${each.id}, but a member had the same data as this: verify that backup`
-          : `backup ${each.id} has another history: ${reason}. The cluster went back to an earlier state between them`;
+          ? `${reason} as in backup ${each.id}, but a member had the same data as this restore: verify that backup`
+          : `backup ${each.id} has a different history: ${reason}. The cluster was rolled back to an earlier state between them`;
     }
     return doubt;
   }
@@ -119,8 +119,8 @@ export class OneHistory {
       'changes-damaged',
       `the changes after backup ${backup.id} up to revision ${revision} mix two histories of the cluster: ${reason}`,
       holder === undefined
-        ? `restore a backup without changes, such as ${backup.id}`
-        : `backup ${holder.id} has revision ${revision} in its own history: name it, with --revision ${revision}`,
+        ? `restore a backup without the change log, such as ${backup.id}`
+        : `backup ${holder.id} has revision ${revision} in its own history: specify that backup with --revision ${revision}`,
     );
   }
 }

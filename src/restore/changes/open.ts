@@ -1,4 +1,4 @@
-/** Opens the keys of a moment between two backups. */
+/** Opens the keys at a point in time between two backups. */
 import { scratchFolder } from '../../config/scratch-folder.ts';
 import { scanDirectory } from '../../inspect/scan.ts';
 import { inspectScratch } from '../../inspect/scratch.ts';

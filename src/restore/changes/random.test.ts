@@ -7,7 +7,7 @@ import { randomMoment } from './random.ts';
 
 const { signal } = new AbortController();
 
-test('every recorded revision after a backup can be the moment, and no other one', async () => {
+test('every revision in the change log after a backup can be chosen, and no other revision', async () => {
   const stores = [memoryStore('local')];
   const { lineage } = seedBackup(stores, { time: '2026-11-22T08:00:00.000Z', compactRevision: '1', revision: '100' });
   seedBackup(stores, { time: '2026-11-22T10:00:00.000Z', compactRevision: '1', revision: '104' });

@@ -1,4 +1,4 @@
-/** Chooses a random moment for a drill, so that in time the whole window of recovery is rehearsed. Pure. */
+/** Chooses a random point in time for a drill, so that drills eventually cover the entire recovery window. Pure. */
 import type { Catalog } from '../../catalog/types.ts';
 import { continuedRows, findWay } from '../../changes/moment.ts';
 import type { StoredSegment } from '../../changes/stored.ts';
@@ -8,7 +8,7 @@ import type { Moment } from './types.ts';
 import { momentOf } from './moment-of.ts';
 
 /**
- * @param random from 0 to below 1
+ * @param random a number in [0, 1)
  * @returns undefined if no changes follow a backup of the newest history
  */
 export function randomMoment(
@@ -22,10 +22,10 @@ export function randomMoment(
     .filter(({ manifest }) => manifest.lineage === lineage)
     .map((backup) => ({ backup, revision: BigInt(backup.manifest.revision), first: firstRevision(backup.manifest) }));
   const own = segments.filter((segment) => segment.lineage === lineage);
-  // Without the revisions of the backups themselves.
+  // Exclude the revisions of the backups themselves.
   const rows = continuedRows(bases, own).map(({ first, last }) => ({ first: first + 1n, length: last - first }));
   const all = rows.reduce((sum, { length }) => sum + length, 0n);
-  // Exact enough: a window has far fewer than 2^53 revisions.
+  // This is precise enough, because a window has far fewer than 2^53 revisions.
   let at = BigInt(Math.floor(random * Number(all)));
   for (const { first, length } of rows) {
     if (at < length) {

@@ -1,7 +1,7 @@
 /**
- * Two segments can hold the same revisions: two daemons recorded, or a join was interrupted. Normally they
- * have the same bytes, and one is enough. If one is damaged, the other is used. If they differ, the hash
- * that a member gave later decides.
+ * Two segments can contain the same revisions if two daemons were recording, or a join was interrupted. Normally they
+ * have the same bytes, and either is enough. If one is damaged, the other is used. If they differ, a hash that a member
+ * reported later decides.
  */
 import { firstDifference } from '../../changes/compare.ts';
 import { readSegments, type ReadSegmentOptions } from '../../changes/read.ts';
@@ -17,7 +17,10 @@ interface Conflict {
   readonly other: StoredSegment;
 }
 
-/** Builds the data of a revision from these segments. @returns the last revision at which it has the recorded hash of a member */
+/**
+ * Builds the data at a revision from these segments.
+ * @returns the last revision at which the data matches a member's recorded hash
+ */
 export type ProvedAt = (segments: readonly StoredSegment[], revision: bigint) => Promise<bigint | undefined>;
 
 /**
@@ -31,7 +34,7 @@ export async function settleRivals(moment: Moment, options: ReadSegmentOptions, 
   const all = [...moment.segments, ...others];
   const hashes = new Map<StoredSegment, readonly bigint[]>();
   const damaged = new Set<StoredSegment>();
-  // Only these can take the place of each other.
+  // Only overlapping segments can replace each other.
   for (const segment of all.filter((one) => all.some((each) => each !== one && each.first <= one.last && one.first <= each.last))) {
     const found = await hashesIn(segment, options);
     if (found === undefined) damaged.add(segment);
@@ -39,7 +42,7 @@ export async function settleRivals(moment: Moment, options: ReadSegmentOptions, 
   }
   const usable = all.filter((each) => !damaged.has(each));
   const chosen = chooseSegments(usable, from, revision);
-  // The build then says what is damaged.
+  // The build will then report what is damaged.
   if (chosen === undefined) return moment.segments;
   const conflicts = await conflictsOf(chosen, usable, { first: from + 1n, last: revision }, options);
   const [first] = conflicts.toSorted((a, b) => (a.revision < b.revision ? -1 : 1));
@@ -73,7 +76,7 @@ async function conflictsOf(
   return conflicts;
 }
 
-/** The first hash after the difference decides, also if it is of a later revision than the wanted one. */
+/** The first hash after the difference decides, even if its revision is later than the requested revision. */
 async function isProved(segments: readonly StoredSegment[], from: bigint, hashes: readonly bigint[], provedAt: ProvedAt): Promise<boolean> {
   for (const revision of hashes.toSorted((a, b) => (a < b ? -1 : 1))) {
     const way = chooseSegments(segments, from, revision);
@@ -81,7 +84,7 @@ async function isProved(segments: readonly StoredSegment[], from: bigint, hashes
     try {
       return (await provedAt(way, revision)) === revision;
     } catch (error) {
-      // Another history, or not the hash of the member.
+      // The history is different, or the hash does not match the member's.
       if (error instanceof ChangesError) return false;
       throw error;
     }
@@ -94,12 +97,15 @@ function ambiguous({ revision, chosen, other }: Conflict, { backup }: Moment): C
   const isBackup = before <= BigInt(backup.manifest.revision);
   return new ChangesError(
     'changes-damaged',
-    `revision ${revision} is stored with two different contents, in ${chosen.key} and ${other.key}, and no recorded hash tells which one is right`,
-    `the newest data before it is ${backup.id}${isBackup ? '' : ` with --revision ${before}`}; if you know the wrong object, move it out of the stores`,
+    `revision ${revision} is stored with two different contents, in ${chosen.key} and ${other.key}, and no recorded hash shows which is correct`,
+    `the newest data before it is ${backup.id}${isBackup ? '' : ` with --revision ${before}`}; if you know which object is wrong, move it out of the stores`,
   );
 }
 
-/** The revisions at which a member gave its hash. Undefined: no copy can be read, or none is signed as it must be. */
+/**
+ * Reads the revisions at which a member's hash was recorded. Returns undefined if no copy is readable, or none has the
+ * required signature.
+ */
 async function hashesIn(segment: StoredSegment, options: ReadSegmentOptions): Promise<readonly bigint[] | undefined> {
   const revisions: bigint[] = [];
   try {

@@ -1,4 +1,4 @@
-/** A moment between two backups as a source for restores and exports. */
+/** Provides a point in time between two backups as a source for restores and exports. */
 import { createHash } from 'node:crypto';
 import { createSweeper } from '../../archive/free-memory.ts';
 import type { Backup } from '../../catalog/types.ts';
@@ -10,12 +10,12 @@ import type { Moment } from './types.ts';
 
 const STEP = 2 ** 20;
 
-/** Changes of Kubernetes compress about as well as its database. The exact length is known only after the build. */
+/** Kubernetes changes compress about as well as a Kubernetes database. The exact length is known only after the build. */
 const PLAIN_PER_STORED = 5;
 
 export interface MomentSource extends RestoreSource {
   readonly backup: Backup;
-  /** Builds the database, unless it is built already. It stays until `close`. */
+  /** Builds the database on first use, and keeps it until `close`. */
   database(): Promise<MomentDatabase>;
 }
 
@@ -31,12 +31,12 @@ export function sourceOfMoment(
   return {
     name: backup.id,
     backup: backupAt(moment),
-    // Every machine must derive the same token, whichever command named the moment.
+    // Every host must derive the same token, regardless of how the command specified the point in time.
     identity: `${backup.id}@${revision}`,
     databaseBytes: segments.reduce((sum, { bytes }) => sum + PLAIN_PER_STORED * bytes, backup.manifest.plain.bytes),
     proof: undefined,
     encrypted: isEncrypted(moment),
-    // For the plan. If changes brought the first keys of Kubernetes, the restore notices it in the data.
+    // This is only for the plan. If the change log adds the first Kubernetes keys, the restore detects them in the data.
     kubernetes,
     database,
     async readInto(sink, signal) {
@@ -57,7 +57,7 @@ export function sourceOfMoment(
   };
 }
 
-/** The backup as if it had been taken at the moment. What the changes alter without saying so is left out. */
+/** Describes the backup as if it had been taken at the point in time. Omits the fields that the changes invalidate. */
 export function backupAt({ backup, revision }: Pick<Moment, 'backup' | 'revision'>): Backup {
   const { keyCount: _keyCount, proof: _proof, ...manifest } = backup.manifest;
   return { ...backup, proof: undefined, manifest: { ...manifest, revision: String(revision) } };

@@ -1,15 +1,15 @@
 import type { Backup, Trust } from '../../catalog/types.ts';
 import type { StoredSegment } from '../../changes/stored.ts';
 
-/** A backup with the changes that lead to a later revision. */
+/** A point in time to restore: a backup, and the change log segments that lead from it to a later revision. */
 export interface Moment {
   readonly backup: Backup;
   readonly segments: readonly StoredSegment[];
   readonly revision: bigint;
-  /** Whose changes count. Undefined: signatures are not checked. */
+  /** The signers whose changes are trusted. If undefined, signatures are not checked. */
   readonly trust: Trust | undefined;
   /** Later backups of the same lineage, oldest first. They show whether the changes belong to it. */
   readonly later?: readonly Backup[];
-  /** Segments that hold some of the same revisions, but are not needed. */
+  /** Segments that contain some of the same revisions, but are not needed. */
   readonly others?: readonly StoredSegment[];
 }

@@ -1,24 +1,24 @@
-/** What a time on the command line means. Without a zone it is UTC, but people read clocks in local time. */
+/** Interprets a time on the command line. Without a zone it is UTC, although users often mean local time. */
 import { periodOf } from '../../catalog/find.ts';
 import { formatDuration } from '../../config/units.ts';
 import { WardenError } from '../../errors.ts';
 
-/** Clocks differ by less. */
+/** Clock skew between hosts is assumed to be smaller than this. */
 const AHEAD_MS = 5 * 60_000;
 
 const MINUTE_MS = 60_000;
 
-/** The same text with the zone of this machine. Undefined if it names a zone, or if local time is UTC. */
+/** Appends this host's UTC offset. Returns undefined if the time already has a zone, or if local time is UTC. */
 export function inLocalTime(time: string): string | undefined {
   const period = periodOf(time);
   if (period === undefined || period.hasZone) return undefined;
   const { fromMs } = period;
-  // The offset of the moment that is meant: near a change to or from summer time it differs from that of the UTC reading.
+  // Use the offset at the intended instant: near a daylight saving transition it differs from the offset at the UTC interpretation.
   const zone = zoneAt(fromMs - offsetAt(fromMs) * MINUTE_MS);
   return zone === '+00:00' ? undefined : `${time.trim()}${zone}`;
 }
 
-/** Such as `2026-11-22T15:10:00.000Z, which is 2026-11-22 23:10:00+08:00 in local time`. */
+/** Returns text such as `2026-11-22T15:10:00.000Z, which is 2026-11-22 23:10:00+08:00 in local time`. */
 export function bothTimes(ms: number): string {
   const utc = new Date(ms).toISOString();
   const zone = zoneAt(ms);
@@ -27,19 +27,25 @@ export function bothTimes(ms: number): string {
   return `${utc}, which is ${local}${zone} in local time`;
 }
 
-/** @throws WardenError `refused` for a time that has not come yet */
+/** @throws WardenError `refused` for a time in the future */
 export function refuseFuture(time: string, now: Date): void {
   const aheadMs = (periodOf(time)?.fromMs ?? 0) - now.getTime();
   if (aheadMs <= AHEAD_MS) return;
   const local = inLocalTime(time);
   const isLocal = local !== undefined && periodOf(local)!.fromMs <= now.getTime() + AHEAD_MS;
   const ahead = formatDuration(Math.round(aheadMs / MINUTE_MS) * MINUTE_MS);
-  throw new WardenError('refused', `${time}${local === undefined ? '' : ' (UTC)'} is ${ahead} in the future: it is ${now.toISOString()}`, {
-    hint: isLocal ? `if you mean local time, give '${local}'` : 'give an earlier time; `latest` (`restore --latest`) means the newest data',
-  });
+  throw new WardenError(
+    'refused',
+    `${time}${local === undefined ? '' : ' (UTC)'} is ${ahead} in the future: the current time is ${now.toISOString()}`,
+    {
+      hint: isLocal
+        ? `if you mean local time, give '${local}'`
+        : 'give an earlier time; `latest` (`restore --latest`) means the newest data',
+    },
+  );
 }
 
-/** Minutes ahead of UTC. */
+/** Returns the local offset from UTC in minutes, positive east of UTC. */
 function offsetAt(ms: number): number {
   return -new Date(ms).getTimezoneOffset();
 }

@@ -32,7 +32,7 @@ interface Extra {
   readonly bigEndian?: boolean;
 }
 
-/** A snapshot of the history with its trailer. */
+/** Returns a snapshot of the history, with its trailer. */
 function snapshot({ meta = {}, alarm = [], cluster = {}, bigEndian = false }: Extra = {}): Buffer {
   const mark = encodeRevision({ main: history.compactRevision, sub: 0n, tombstone: false });
   const { bytes } = boltFile(
@@ -62,7 +62,7 @@ interface Asked {
   readonly scratchFolder?: string;
 }
 
-/** Builds in a folder of its own, and expects that a failure leaves nothing in it. */
+/** Builds in a separate directory, and expects a failure to leave that directory empty. */
 async function build(
   file: Buffer,
   asked: Asked = {},
@@ -97,19 +97,19 @@ async function metaOf(bytes: Buffer): Promise<Record<string, string>> {
 
 const alarmOf = (type: 1 | 2): Buffer => Buffer.from([0x08, 0x05, 0x10, type]);
 
-describe('prefixes that no key begins with', () => {
+describe('prefixes that match no key', () => {
   const bare = [Buffer.from('no-such')];
   const known = [Buffer.from('key-')];
 
-  test('leave nothing to restore: that is refused, and the message says how keys usually begin', async () => {
+  test('are refused if nothing is left to restore, with a hint that keys usually start with a slash', async () => {
     await expect(build(snapshot(), { content: { ...WHOLE, only: bare } })).rejects.toMatchObject({
       code: 'refused',
-      message: 'no key is left to restore: none begins with no-such',
+      message: 'no key is left to restore: none starts with no-such',
       hint: expect.stringContaining('try --only /no-such'),
     });
   });
 
-  test('are named when other keys are left', async () => {
+  test('are reported if other keys remain', async () => {
     const only = await build(snapshot(), { content: { ...WHOLE, only: [...known, ...bare] } });
     expect(only.built.unmatched).toEqual(bare);
     const without = await build(snapshot(), { content: { ...WHOLE, without: bare } });
@@ -119,16 +119,16 @@ describe('prefixes that no key begins with', () => {
   });
 });
 
-test('a database is written anew also if the state folder is read-only, as in some containers', async () => {
+test('a database can be rewritten even if the state directory is read-only, as in some containers', async () => {
   const { built } = await build(snapshot(), { content: { ...WHOLE, defragmented: true }, scratchFolder: '/dev/null/none' });
   expect(built.keyCount).toBeGreaterThan(0);
 });
 
-describe('a database that was built', () => {
+describe('a built database', () => {
   test.each([
     ['copied', WHOLE],
-    ['written anew', { ...WHOLE, defragmented: true }],
-  ])('has the new members alone, and the position of its raft log: %s', async (_, content) => {
+    ['rewritten', { ...WHOLE, defragmented: true }],
+  ])('contains only the new members, and the position of the new raft log: %s', async (_, content) => {
     const { built, bytes, path } = await build(snapshot({ alarm: [alarmOf(1)], cluster: { clusterVersion: '3.6.0', downgrade: '{}' } }), {
       content,
     });
@@ -157,12 +157,12 @@ describe('a database that was built', () => {
     expect((await (await db.bucket('auth'))!.get(Buffer.from('authEnabled')))!).toEqual(Buffer.from([1]));
   });
 
-  test('for etcd 3.4 names no term and no configuration', async () => {
+  test('for etcd 3.4 has no term and no confState', async () => {
     const meta = await metaOf((await build(snapshot(), { minor: '3.4' })).bytes);
     expect(Object.keys(meta).toSorted()).toEqual(['consistent_index', 'finishedCompactRev', 'scheduledCompactRev']);
   });
 
-  test('property: raised or cut off at a revision, its hash is that of the definition', async () => {
+  test('property: has the hash of the reference implementation after a revision bump or at an older revision', async () => {
     const target = history.revision + 1_000_000n;
     const raised = await build(snapshot(), { content: { ...WHOLE, bump: { by: 1_000_000n } } });
     expect(raised.built).toMatchObject({ revision: target, compactRevision: target, raisedFrom: history.revision });
@@ -178,7 +178,7 @@ describe('a database that was built', () => {
     }
   });
 
-  test('property: only some keys, at any revision', async () => {
+  test('property: contains only the selected keys, at any revision', async () => {
     for (const revision of [undefined, history.revision - 3n]) {
       const content = { ...WHOLE, revision, only: [Buffer.from('key-x')], without: [Buffer.from('key-xxxx')] };
       const { built, bytes } = await build(snapshot(), { content, source: { encrypted: true } });
@@ -190,7 +190,7 @@ describe('a database that was built', () => {
     }
   });
 
-  test('is the same when the first copy was given up midway', async () => {
+  test('is identical if the first copy was abandoned midway', async () => {
     const file = snapshot();
     for (const content of [WHOLE, { ...WHOLE, defragmented: true }]) {
       const [whole, again] = [await build(file, { content }), await build(file, { content, source: { restarts: 1 } })];
@@ -198,7 +198,7 @@ describe('a database that was built', () => {
     }
   });
 
-  test('is measured as it was built, and mended where another tool left the old members', async () => {
+  test('has the same stats when measured, and is repaired if another tool left the old members in it', async () => {
     const { built, path } = await build(snapshot());
     const { revision, compactRevision, hash, keyCount, kubernetes, bytes } = built;
     expect(await measureDatabase(path, CLUSTER, restoreContext())).toEqual({
@@ -218,56 +218,61 @@ describe('a database that was built', () => {
   });
 });
 
-describe('nothing is built, and nothing is left', () => {
+describe('the build fails and leaves no files', () => {
   const proof = { revision: String(history.revision), compactRevision: String(history.compactRevision), hash: 0, members: ['a'] };
   let damaged: Buffer;
   beforeAll(() => {
     damaged = snapshot();
-    // A value of the last record: only the proof of members could tell.
+    // Overwrites a value of the last record, which only the members' proof could detect.
     damaged.fill(0xff, 1024 * 4, 1024 * 4 + 4);
   });
 
   test.each<readonly [string, () => Buffer, Asked, string | RegExp]>([
-    ['of a page that is damaged', () => damaged, {}, /damaged|not a database of etcd/],
-    ['when members answered another hash', snapshot, { source: { proof } }, /members? ?.*answered 0|a answered 0/],
-    ['of a corrupt member', () => snapshot({ alarm: [alarmOf(2)] }), {}, /CORRUPT alarm of member 5/],
+    ['for a damaged page', () => damaged, {}, /damaged|not an etcd database/],
+    ['if the members reported a different hash', snapshot, { source: { proof } }, /members? ?.*reported 0|a reported 0/],
+    ['for a snapshot of a corrupt member', () => snapshot({ alarm: [alarmOf(2)] }), {}, /CORRUPT alarm of member 5/],
     [
-      'for an etcd before the one that wrote it',
+      'for an etcd that is older than the storage version',
       () => snapshot({ meta: { storageVersion: Buffer.from('3.7.0') } }),
       {},
       /storage version is 3.7.0/,
     ],
     [
-      'for an etcd before the version of its cluster',
+      'for an etcd that is older than the cluster version',
       () => snapshot({ cluster: { clusterVersion: '3.6.0' } }),
       { minor: '3.5' },
       /cluster version is 3.6.0/,
     ],
-    ['for 3.4 of a 3.5', () => snapshot({ meta: { term: Buffer.alloc(8, 1) } }), { minor: '3.4' }, /schema is 3.5.0/],
+    ['for etcd 3.4 and a 3.5 schema', () => snapshot({ meta: { term: Buffer.alloc(8, 1) } }), { minor: '3.4' }, /schema is 3.5.0/],
     [
-      'of an etcd that nobody knows yet',
+      'for a snapshot from an unknown, newer etcd',
       () => snapshot({ meta: { storageVersion: Buffer.from('3.9.0') } }),
       { minor: '3.7' },
       /would not be reliable/,
     ],
-    ['at a revision that is compacted', snapshot, { content: { ...WHOLE, revision: history.compactRevision - 1n } }, /is gone/],
-    ['at a revision to come', snapshot, { content: { ...WHOLE, revision: history.revision + 1n } }, /is newer than the newest/],
-    ['raised beyond what etcd counts', snapshot, { content: { ...WHOLE, bump: { by: 2n ** 63n - 1n } } }, /beyond 9223372036854775807/],
-    ['of another byte order, by copying', () => snapshot({ bigEndian: true }), {}, /big-endian machine/],
+    ['for a compacted revision', snapshot, { content: { ...WHOLE, revision: history.compactRevision - 1n } }, /is no longer available/],
+    ['for a future revision', snapshot, { content: { ...WHOLE, revision: history.revision + 1n } }, /is newer than the newest/],
+    [
+      'for a bump beyond the highest etcd revision',
+      snapshot,
+      { content: { ...WHOLE, bump: { by: 2n ** 63n - 1n } } },
+      /beyond 9223372036854775807/,
+    ],
+    ['for a copy with a different byte order', () => snapshot({ bigEndian: true }), {}, /big-endian host/],
   ])('%s', async (_, file, asked, sentence) => {
     await expect(build(file(), asked)).rejects.toThrow(sentence);
   });
 
-  test('when its manifest says something else', async () => {
+  test('if the manifest does not match the database', async () => {
     const said = {
       revision: String(history.revision),
       compactRevision: String(history.compactRevision),
       keyCount: stateAt(history.changes, history.revision).size,
     };
     for (const [changed, sentence] of [
-      [{ revision: '99999' }, 'revision of snapshot.db is \\d+, its manifest says 99999'],
-      [{ compactRevision: '0' }, 'compact revision of snapshot.db is \\d+, its manifest says 0'],
-      [{ keyCount: 99_999 }, 'number of keys of snapshot.db is \\d+, its manifest says 99999'],
+      [{ revision: '99999' }, 'revision of snapshot.db is \\d+, but its manifest says 99999'],
+      [{ compactRevision: '0' }, 'compact revision of snapshot.db is \\d+, but its manifest says 0'],
+      [{ keyCount: 99_999 }, 'number of keys of snapshot.db is \\d+, but its manifest says 99999'],
     ] as const)
       await expect(build(snapshot(), { source: { manifest: sampleManifest({ ...said, ...changed }) } })).rejects.toMatchObject({
         code: 'verification-failed',
@@ -276,7 +281,7 @@ describe('nothing is built, and nothing is left', () => {
     await build(snapshot(), { source: { manifest: sampleManifest(said) } });
   });
 
-  test('when it is interrupted midway', async () => {
+  test('if it is interrupted midway', async () => {
     const abort = new AbortController();
     const source = { onBlock: () => abort.abort(new Error('stopped')) };
     for (const content of [WHOLE, { ...WHOLE, defragmented: true }])
@@ -285,7 +290,7 @@ describe('nothing is built, and nothing is left', () => {
       );
   });
 
-  test('over a file that is there', async () => {
+  test('if the file already exists, which stays unchanged', async () => {
     const { path, built } = await build(snapshot());
     const request = {
       source: snapshotSource(snapshot()),
@@ -300,21 +305,21 @@ describe('nothing is built, and nothing is left', () => {
     expect(statSync(path).size).toBe(built.bytes);
   });
 
-  test('but of a cluster with a corrupt member if others confirmed the backup', async () => {
+  test('except for a cluster with a corrupt member, if other members confirmed the backup', async () => {
     const hash = naiveHashKv(history.records, history.revision, history.compactRevision);
     const proof = { revision: String(history.revision), compactRevision: String(history.compactRevision), hash, members: ['m1'] };
     expect((await build(snapshot({ alarm: [alarmOf(2)] }), { source: { proof } })).built.droppedAlarms).toBe(1);
   });
 
-  test('but of a corrupt member all the same when that is accepted, and written anew for this byte order', async () => {
+  test('except for a corrupt member with --accept-suspect, or a different byte order with --defragmented', async () => {
     expect((await build(snapshot({ alarm: [alarmOf(2)] }), { acceptSuspect: true })).built.droppedAlarms).toBe(1);
     const { built } = await build(snapshot({ bigEndian: true }), { content: { ...WHOLE, defragmented: true } });
     expect(built.hash).toBe(naiveHashKv(history.records, history.revision, history.compactRevision));
   });
 });
 
-describe('raising', () => {
-  test('is decided by the content, and never below one', () => {
+describe('the revision bump', () => {
+  test('depends on the bump option and on Kubernetes keys, and must be at least 1', () => {
     const raised = (bump: Content['bump'], kubernetes = false): bigint | undefined => raisedRevision(5n, { ...WHOLE, bump }, kubernetes);
     expect(raised('none', true)).toBeUndefined();
     expect(raised('auto')).toBeUndefined();

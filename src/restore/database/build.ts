@@ -1,6 +1,6 @@
 /**
- * Builds the database of a restored cluster without etcdutl. Usually the bytes are copied and a few buckets replaced.
- * A new database is written when records are left out.
+ * Builds the database of a restored cluster without etcdutl. Usually the bytes are copied and a few buckets are
+ * replaced. The database is rewritten if records are excluded.
  */
 import { editBuckets } from '../../boltdb/write/edit.ts';
 import { refused } from '../errors.ts';
@@ -31,8 +31,9 @@ export async function buildDatabase(request: DatabaseRequest, context: RestoreCo
 }
 
 /**
- * Blocks (8 MiB in all) that may wait for the disk while the next are decoded and examined. Now and then a disk takes
- * ten times as long for a block. With 3 blocks ahead, both processors waited a third of the time, with 8 a tenth.
+ * The number of blocks (8 MiB in total) that may wait for the disk while the next blocks are decoded and scanned. A
+ * disk occasionally takes ten times as long for a block. With 3 blocks ahead, both CPUs were idle a third of the time,
+ * and with 8 a tenth.
  */
 const WRITES_AHEAD = 8;
 
@@ -56,8 +57,8 @@ async function copy(request: DatabaseRequest, file: DatabaseFile, context: Resto
     const order = db.meta.order.name;
     if (order !== HOST_ORDER)
       throw refused(
-        `the snapshot was written on a ${order} machine, and this machine is ${HOST_ORDER}`,
-        '`--defragmented` writes the database anew in the byte order of this machine',
+        `the snapshot was written on a ${order} host, but this host is ${HOST_ORDER}`,
+        '`--defragmented` rewrites the database in the byte order of this host',
       );
     await requireStartable(db, head, request, signal);
     const raised = raisedRevision(head.revision, content, kubernetes);

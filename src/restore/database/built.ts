@@ -1,4 +1,4 @@
-/** Lets a source build its database in its final place, and reads it once for hash and examination. */
+/** Lets a source build its database in place, then reads it once for both the hash and the integrity scan. */
 import { createHash } from 'node:crypto';
 import { createSweeper } from '../../archive/free-memory.ts';
 import { createHashThread } from '../../archive/hash-thread.ts';
@@ -7,10 +7,10 @@ import type { BuiltInPlace, DatabaseRead, RestoreSource } from '../types.ts';
 
 const STEP = 2 ** 20;
 
-/** A thread costs as much as hashing 50 MiB. */
+/** Starting a thread costs as much as hashing 50 MiB. */
 const THREAD_FROM = 256 * 2 ** 20;
 
-/** @param take gets the bytes in file order, and must not keep them */
+/** @param take receives the bytes in file order, and must not keep them */
 export async function buildAndRead(
   build: NonNullable<RestoreSource['buildInto']>,
   file: BuiltInPlace,
@@ -28,7 +28,7 @@ export async function buildAndRead(
     let next = read(0);
     for (let at = 0; at < databaseBytes; at += STEP) {
       const block = await next;
-      if (at + STEP < databaseBytes) (next = read(at + STEP)).catch(() => undefined); // awaited in the next round
+      if (at + STEP < databaseBytes) (next = read(at + STEP)).catch(() => undefined); // awaited in the next iteration
       take(block);
       sweep(block.length);
       if (sha256 === undefined) {

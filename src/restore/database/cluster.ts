@@ -1,9 +1,9 @@
 /**
- * Replaces what the database says about the old cluster: its members, the position of the raft log, and the compact
- * revision. All of this is in small buckets. Users, roles and leases stay.
+ * Replaces the old cluster's metadata in the database: its members, the raft log position, and the compact revision.
+ * All of this is in small buckets. Users, roles and leases are kept.
  *
- * Sources: etcdutl/snapshot/v3_snapshot.go (saveDB, saveWALAndSnap, updateCIndex) and
- * server/storage/schema (meta.go, membership.go, cindex.go), 3.4 to 3.7.
+ * Sources: etcdutl/snapshot/v3_snapshot.go (saveDB, saveWALAndSnap, updateCIndex) and server/storage/schema (meta.go,
+ * membership.go, cindex.go), 3.4 to 3.7.
  */
 import type { Bolt } from '../../boltdb/bolt.ts';
 import type { NewEntry } from '../../boltdb/write/sink.ts';
@@ -19,7 +19,7 @@ import type { DatabaseRequest, EtcdMinor, NewCluster } from '../types.ts';
 export interface ClusterChange {
   readonly cluster: NewCluster;
   readonly minor: EtcdMinor;
-  /** Mark everything up to this revision as compacted, and continue from it; undefined = change nothing. */
+  /** Mark everything up to this revision as compacted, and continue from it; undefined changes nothing. */
   readonly compacted: bigint | undefined;
 }
 
@@ -39,15 +39,15 @@ export async function membershipEdits(db: Bolt, cluster: NewCluster, signal?: Ab
   return [
     { name: 'members', entries: memberEntries(cluster) },
     { name: 'members_removed', entries: [] },
-    // NOSPACE would refuse every write until a user disarms it. etcd raises it again if the quota is still reached.
-    // CORRUPT belongs to a member that no longer exists.
+    // NOSPACE would reject every write until an operator disarms it. etcd raises it again if the quota is still
+    // exceeded. CORRUPT applies to a member that no longer exists.
     { name: 'alarm', entries: [] },
-    // The new members would continue a downgrade that the old ones had begun.
+    // Otherwise the new members would continue a downgrade that the old members had started.
     { name: 'cluster', entries: (await entriesOf(db, 'cluster', signal)).filter(({ key }) => key.toString() !== 'downgrade') },
   ];
 }
 
-/** As in etcdutl, the key is the id in hex without padding. So the order differs from that of the ids. */
+/** As in etcdutl, the key is the ID in hex without padding, so the key order differs from the numeric order of the IDs. */
 function memberEntries({ members }: NewCluster): NewEntry[] {
   return members
     .map((member) => ({ key: Buffer.from(member.id.toString(16)), value: memberJson(member) }))
@@ -79,14 +79,14 @@ function metaEntries(old: readonly NewEntry[], { cluster, minor, compacted }: Cl
   return [...meta].map(([key, value]) => ({ key: Buffer.from(key, 'latin1'), value })).toSorted((a, b) => Buffer.compare(a.key, b.key));
 }
 
-/** Copies a small bucket. A missing one has no entries. */
+/** Copies a small bucket. A missing bucket has no entries. */
 export async function entriesOf(db: Bolt, name: string, signal?: AbortSignal): Promise<NewEntry[]> {
   const bucket = await db.bucket(name, signal);
   if (bucket === undefined) return [];
   const entries: NewEntry[] = [];
   let bytes = 0;
   for await (const { key, value, isBucket } of bucket.entries(signal)) {
-    if (isBucket) throw notEtcd(`bucket ${name} holds a bucket`);
+    if (isBucket) throw notEtcd(`bucket ${name} contains a nested bucket`);
     bytes += key.length + value.length;
     if (bytes > MAX_BUCKET_BYTES) throw notEtcd(`bucket ${name} is larger than ${MAX_BUCKET_BYTES} bytes`);
     entries.push({ key: Buffer.from(key), value: Buffer.from(value) });
@@ -94,7 +94,7 @@ export async function entriesOf(db: Bolt, name: string, signal?: AbortSignal): P
   return entries;
 }
 
-/** Refuses data that the new etcd could not start on, or that comes from a corrupt cluster. */
+/** Refuses data that the new etcd could not start from, or that comes from a corrupt cluster. */
 export async function requireStartable(
   db: Bolt,
   head: Head,
@@ -112,7 +112,7 @@ export async function requireStartable(
     if (match !== null && Number(match[1]) > Number(minor.slice(2)))
       throw new WardenError(
         'refused',
-        `the snapshot's ${what} is ${version}, and etcd ${minor} is older: etcd supports no restore to an older release`,
+        `the snapshot's ${what} is ${version}, and etcd ${minor} is older: etcd does not support restoring to an older release`,
         {
           hint: `restore it for etcd 3.${match[1]}: --etcd-version 3.${match[1]}`,
         },
@@ -123,7 +123,7 @@ export async function requireStartable(
     const members = corrupt.map(({ memberId }) => memberId.toString(16)).join(', ');
     throw new WardenError(
       'refused',
-      `the CORRUPT alarm of member ${members} was armed when the snapshot was taken: the members' data differed`,
+      `the CORRUPT alarm of member ${members} was active when the snapshot was taken: the members' data differed`,
       {
         hint: 'restore another backup; `--accept-suspect` restores this one anyway, without the alarm',
       },

@@ -9,12 +9,12 @@ import type { EditSink } from '../../boltdb/write/edit.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { makePrivate } from '../../store/local/share.ts';
 
-/** bbolt reads integers in the byte order of the machine, so the new database needs this one. */
+/** bbolt reads integers in the host's byte order, so the new database must use it. */
 export const HOST_ORDER: ByteOrder['name'] = endianness() === 'LE' ? 'little-endian' : 'big-endian';
 
 /**
- * A background sync starts after this many bytes. Then the last sync is short, and an etcd
- * on the same disk never waits for gigabytes to be written.
+ * A background sync starts after this many bytes. This keeps the final sync short, and an etcd on the same disk never
+ * waits for gigabytes to be written.
  */
 const WRITEBACK_STEP = 32 * 2 ** 20;
 
@@ -24,14 +24,14 @@ export interface DatabaseFile extends EditSink {
   access(size: number): RandomAccess;
   truncate(length: number): Promise<void>;
   finish(): Promise<void>;
-  /** Closes the file, and deletes one that was created here. Never throws. */
+  /** Closes the file, and deletes it if it was newly created. Never throws. */
   discard(): Promise<void>;
 }
 
-/** @param expectedBytes only for the message when the disk is full */
+/** @param expectedBytes used only in the error message for a full disk */
 export async function createDatabaseFile(path: string, expectedBytes: number): Promise<DatabaseFile> {
   try {
-    // O_EXCL and O_NOFOLLOW: a user with write access to the folder cannot redirect the write to another file.
+    // O_EXCL and O_NOFOLLOW: a user with write access to the directory cannot redirect the write to another file.
     const flags = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
     const handle = await open(path, flags, 0o600);
     await makePrivate(handle);
@@ -73,7 +73,7 @@ class OpenDatabase implements DatabaseFile {
     if (this.#failure !== undefined) throw this.#failure;
     for (let at = 0; at < bytes.length;) {
       try {
-        // A full disk first writes only a part, and reports ENOSPC for the next write.
+        // On a full disk a write is first partial, and the next write fails with ENOSPC.
         const { bytesWritten } = await this.#handle.write(bytes, at, bytes.length - at, offset + at);
         at += bytesWritten;
       } catch (error) {
@@ -99,7 +99,8 @@ class OpenDatabase implements DatabaseFile {
         const buffer = Buffer.allocUnsafeSlow(length);
         for (let at = 0; at < length;) {
           const { bytesRead } = await this.#handle.read(buffer, at, length - at, offset + at).catch(this.#failed('read'));
-          if (bytesRead === 0) throw new WardenError('disk-failed', `${this.#path} ended at ${offset + at} while it was read`);
+          if (bytesRead === 0)
+            throw new WardenError('disk-failed', `unexpected end of file at byte ${offset + at} while reading ${this.#path}`);
           at += bytesRead;
         }
         return buffer;
@@ -114,7 +115,7 @@ class OpenDatabase implements DatabaseFile {
 
   async finish(): Promise<void> {
     await this.#writeback;
-    // datasync need not write the new length of a file that became shorter.
+    // datasync is not required to persist the new length of a truncated file.
     await this.#sync(() => this.#handle.sync());
     if (this.#failure !== undefined) throw this.#failure;
     this.#closed = true;

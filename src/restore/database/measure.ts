@@ -1,4 +1,4 @@
-/** Reads a finished database and computes the figures that a started member reports. */
+/** Reads a finished database and computes the stats that a started member reports. */
 import { randomInt } from 'node:crypto';
 import { dirname } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
@@ -19,8 +19,8 @@ export type Figures = Pick<BuiltDatabase, 'revision' | 'compactRevision' | 'hash
 const STEP = 2 ** 20;
 
 /**
- * Measures a database that etcdutl built, and corrects it: etcdctl 3.4 leaves the members of the old cluster in it,
- * and every release leaves alarms and an unfinished downgrade.
+ * Measures a database that etcdutl built, and repairs it: etcdctl 3.4 leaves the members of the old cluster in it, and
+ * every release leaves alarms and an unfinished downgrade.
  */
 export async function measureDatabase(
   path: string,
@@ -35,7 +35,7 @@ export async function measureDatabase(
       // Whether the backup was encrypted is unknown here.
       encrypted: true,
       signal,
-      onBytes: (done) => progress({ step: 'measure', message: `reading ${path} again`, bytes: done, totalBytes: bytes }),
+      onBytes: (done) => progress({ step: 'measure', message: `re-reading ${path}`, bytes: done, totalBytes: bytes }),
     });
     await file.finish();
     return { ...figures, bytes };
@@ -65,7 +65,10 @@ export interface ExamineOptions {
   readonly onBytes?: (done: number) => void;
 }
 
-/** Reads a database in file order. @param file must return a new buffer for each read */
+/**
+ * Scans a database in file order.
+ * @param file must return a new buffer for each read
+ */
 export async function examineFile(file: RandomAccess, options: ExamineOptions): Promise<Figures> {
   const { scratchFolder, encrypted, signal, onBytes } = options;
   const examination = await createExamination({ scratch: inspectScratch(scratchFolder, { encrypted }), seed: randomInt(2 ** 32) });
@@ -84,7 +87,7 @@ export async function examineFile(file: RandomAccess, options: ExamineOptions): 
   }
 }
 
-/** @param raised the revision that the examined database is raised to; undefined = it keeps its revision */
+/** @param raised the revision that the scanned database is bumped to; undefined if it keeps its revision */
 export async function figuresOf(examined: Examined, raised: bigint | undefined, signal: AbortSignal): Promise<Figures> {
   const { head, keyCount, kubernetes } = examined;
   const compactRevision = raised ?? (head.compactRevision > 0n ? head.compactRevision : -1n);

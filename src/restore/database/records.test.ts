@@ -10,7 +10,7 @@ import { copyRecords, selectionOf } from './records.ts';
 
 const { signal } = new AbortController();
 
-/** Each value needs a run of pages of its own, which a copy takes over as it is. */
+/** Each value needs its own run of pages, which the copy takes over unchanged. */
 const records = Array.from({ length: 12 }, (_, i) => {
   const main = BigInt(i + 2);
   const key = Buffer.from(`/registry/${String(i).padStart(3, '0')}`);
@@ -26,7 +26,7 @@ const records = Array.from({ length: 12 }, (_, i) => {
   return { key: encodeRevision({ main, sub: 0n, tombstone: false }), value };
 });
 
-test('the hash of a part is that of the verified bytes, so that the check of a restore finds a disk that returned others', async () => {
+test('a partial restore records the hash of the verified bytes, so that the restore check detects a disk that returned different bytes', async () => {
   const { bytes } = boltFile({ key: records.map(({ key, value }) => [key, value] as const), meta: [], alarm: [] }, { fanout: 2 });
   const scratch = memoryScratch();
   const examination = await createExamination({ scratch });

@@ -1,4 +1,4 @@
-/** Selects records of a database and copies them into a new one. */
+/** Selects records from a database and copies them into a new database. */
 import { collectGarbage, createSweeper } from '../../archive/free-memory.ts';
 import { compareBytes, ELEMENT_LENGTH, HEADER_LENGTH, tableLength } from '../../boltdb/page.ts';
 import type { BoltWriter, BucketWriter } from '../../boltdb/write/writer.ts';
@@ -28,8 +28,8 @@ export interface Selection {
 }
 
 /**
- * When keys are left out, the history of all keys is left out. With history for only some
- * of the keys, etcd would answer reads at earlier revisions wrongly.
+ * If any keys are excluded, the history of all keys is dropped. With history for only some keys, etcd would return
+ * wrong results for reads at earlier revisions.
  */
 export function selectionOf(content: Content, head: Head): Selection {
   const { only, without, revision = head.revision } = content;
@@ -43,7 +43,7 @@ export interface CopiedRecords {
   readonly kubernetes: boolean;
   /** HashKV of the copied records, as a member that never compacted computes it. */
   readonly hash: number;
-  /** Prefixes of the selection that no key begins with. */
+  /** Prefixes in the selection that match no key. */
   readonly unmatched: readonly Buffer[];
 }
 
@@ -62,7 +62,7 @@ export async function copyRecords(
 ): Promise<CopiedRecords> {
   const { read, signal } = options;
   const { examined } = verified;
-  // The examination knows only for the newest revision which keys exist.
+  // The integrity scan knows which keys exist only for the newest revision.
   const live = selection.live && selection.revision === examined.head.revision;
   const groups = selection.live && !live ? undefined : examined.readLeaves?.(read, { live, signal });
   const copy = new Copy(selection, writer.bucket('key'));
@@ -137,7 +137,7 @@ class Copy {
     }
   }
 
-  /** Whether all records of a leaf are wanted, and the writer takes it over as it is. */
+  /** Whether all records of a leaf are selected, and the writer can copy the leaf unchanged. */
   #wantsWhole(group: LeafGroup, leaf: ExaminedLeaf, live: boolean): boolean {
     const { bytes } = group;
     const { size, firstRecord } = leaf;
@@ -154,8 +154,8 @@ class Copy {
   }
 
   /**
-   * @param live the hash will be that of the examined bytes, so that `restore --check` finds a disk that returned others. Without it, the caller
-   * compares the hash of the copied bytes.
+   * @param live if true, the hash is that of the scanned bytes, so that `restore --check` detects a disk that returned
+   *   different bytes. Otherwise the caller compares the hash of the copied bytes.
    */
   #addWhole(bytes: Buffer, { at, size, crc, length }: ExaminedLeaf, live: boolean): void | Promise<void> {
     const table = tableLength(size);
@@ -167,7 +167,7 @@ class Copy {
 
   async #addSome(group: LeafGroup, leaf: ExaminedLeaf, live: boolean, revision: number): Promise<void> {
     const { bytes } = group;
-    // Adjacent records go into the hash as one piece.
+    // Adjacent records are hashed in a single update.
     let [pieceAt, pieceEnd] = [0, 0];
     for (let i = 0; i < leaf.size; i += 1) {
       const element = leaf.at + HEADER_LENGTH + i * ELEMENT_LENGTH;
@@ -208,7 +208,7 @@ class Copy {
   }
 }
 
-/** Where a record of a little-endian leaf ends. */
+/** Returns the end offset of a record in a little-endian leaf. */
 function endOf(bytes: Buffer, leaf: number, index: number): number {
   const element = leaf + HEADER_LENGTH + index * ELEMENT_LENGTH;
   return element + bytes.readUInt32LE(element + 4) + bytes.readUInt32LE(element + 8) + bytes.readUInt32LE(element + 12);
@@ -258,7 +258,7 @@ export function isWanted(key: Buffer, selection: Pick<Selection, 'only' | 'witho
   return isWantedAt(key, 0, key.length, selection);
 }
 
-/** For a key inside of other bytes, because a database has millions. */
+/** Tests a key in place within a larger buffer, because a database has millions of keys. */
 function isWantedAt(bytes: Buffer, from: number, to: number, { only, without }: Pick<Selection, 'only' | 'without'>): boolean {
   return (only.length === 0 || beginsWithOne(bytes, from, to, only)) && !beginsWithOne(bytes, from, to, without);
 }

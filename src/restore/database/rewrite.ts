@@ -1,6 +1,6 @@
 /**
- * Writes a new database, for a restore that leaves records out or removes free pages. The source first goes into a
- * scratch file and is proved there. Then its records are copied in order.
+ * Writes a new database, for a restore that excludes records or removes free pages. The source is first written to a
+ * scratch file and proved there. Then its records are copied in order.
  */
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { createBoltWriter } from '../../boltdb/write/writer.ts';
@@ -31,7 +31,7 @@ export async function rewrite(request: DatabaseRequest, file: DatabaseFile, cont
   }
 }
 
-/** Blocks that may wait for the disk while the next ones are decoded and examined. */
+/** The number of blocks that may wait for the disk while the next blocks are decoded and scanned. */
 const WRITES_AHEAD = 3;
 
 type Read = (offset: number, length: number) => Promise<Buffer>;
@@ -76,7 +76,7 @@ async function build(
   if (selection.everything) {
     if (copied.hash !== (await examined.hashKv(-1n, signal)))
       throw new WardenError('changed-meanwhile', 'the records in the new database differ from those that were verified', {
-        hint: `the disk of ${scratchFolder} returned other data than was written to it: read the kernel log, and do not trust this disk`,
+        hint: `the disk of ${scratchFolder} returned different data than was written to it: check the kernel log, and do not trust this disk`,
       });
     figures = await figuresOf(examined, raised, signal);
   } else if (selection.live) {
@@ -84,7 +84,7 @@ async function build(
     const revision = raised ?? selection.revision;
     figures = { revision, compactRevision: revision, hash: copied.hash, keyCount: copied.count, kubernetes: copied.kubernetes };
   } else {
-    const onBytes = (done: number): void => progress({ step: 'measure', message: `reading ${path} again`, bytes: done, totalBytes: bytes });
+    const onBytes = (done: number): void => progress({ step: 'measure', message: `re-reading ${path}`, bytes: done, totalBytes: bytes });
     figures = await examineFile(file.access(bytes), { scratchFolder, encrypted: request.source.encrypted, signal, onBytes });
   }
   return {
@@ -103,10 +103,10 @@ function nothingLeft(only: readonly Buffer[]): WardenError {
   const names = only.map(displayKey);
   const [bare] = names.filter((name) => !name.startsWith('/'));
   return refused(
-    `no key is left to restore: none begins with ${names.join(' or ')}`,
+    `no key is left to restore: none starts with ${names.join(' or ')}`,
     bare === undefined
       ? '`etcd-warden keys latest` lists the keys of a backup'
-      : `most keys begin with a slash: try --only /${bare}, or list them with \`etcd-warden keys latest\``,
+      : `most keys start with a slash: try --only /${bare}, or list them with \`etcd-warden keys latest\``,
   );
 }
 
@@ -132,12 +132,12 @@ export async function createPlainScratch(scratch: Scratch): Promise<PlainScratch
   };
 }
 
-/** Most leaves with records are adjacent, and reading a megabyte costs as much as reading a few pages. */
+/** Most record leaves are adjacent, and reading a megabyte costs as much as reading a few pages. */
 const SEQUENTIAL_BYTES = 2 ** 20;
-/** For a jump to another place: a page, and usually the pages that belong to it. */
+/** The read size after a seek: one page, and usually its overflow pages. */
 const JUMP_BYTES = 2 ** 15;
 
-/** For reading a database in the order of its tree. A buffer is valid only until the next read. */
+/** Adds read-ahead for reading a database in tree order. A buffer is valid only until the next read. */
 export function readAhead(inner: RandomAccess): RandomAccess {
   let from = 0;
   let held: Buffer = Buffer.alloc(0);

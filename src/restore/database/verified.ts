@@ -1,4 +1,4 @@
-/** Reads a source once, writes its bytes to a file, and examines them on the way as deeply as `verify --level proved`. */
+/** Reads a source once, writes its bytes to a file, and scans them in passing as thoroughly as `verify --level proved`. */
 import { randomInt } from 'node:crypto';
 import { createSweeper } from '../../archive/free-memory.ts';
 import { type Bolt, openBolt } from '../../boltdb/bolt.ts';
@@ -31,9 +31,11 @@ export interface Verified {
 }
 
 /**
- * The source compares length and SHA-256. This function checks pages, records and history, and compares HashKV with the members' answer.
+ * The source checks length and SHA-256. This function checks pages, records and history, and compares HashKV with the
+ * hash that the members reported.
  * @param use may use the verified database only until it resolves
- * @throws WardenError the errors of the source and the examination; `verification-failed` when the content is not as recorded
+ * @throws WardenError the errors of the source and of the integrity scan; `verification-failed` if the content does not
+ *   match what was recorded
  */
 export async function withVerified<Result>(
   { source, file, scratchFolder }: { readonly source: RestoreSource; readonly file: PlainFile; readonly scratchFolder: string },
@@ -71,7 +73,7 @@ export async function withVerified<Result>(
     const read = build === undefined ? await readInto() : await buildAndRead(build, file, take, signal);
     progress({ step: 'check', message: `proving ${source.name}` });
     const examined = await examination.finish(file.access(read.databaseBytes), signal);
-    // A second access, because a read ends the validity of the last buffer of the same access.
+    // Use a separate accessor, because a read invalidates the previous buffer of the same accessor.
     const verified = { read, db: await openBolt(file.access(read.databaseBytes), signal), examined, scratch };
     await compareWithMembers(source, verified, signal);
     return await use(verified);
@@ -87,29 +89,29 @@ async function compareWithMembers(
 ): Promise<void> {
   const { head, keyCount } = examined;
   const manifest = backup?.manifest;
-  // The source also relied on the compact revision of the manifest, when it decided which hashes to compute.
+  // The source also relied on the manifest's compact revision when it decided which hashes to compute.
   for (const [what, found, expected] of [
     ['revision', head.revision, manifest?.revision],
     ['compact revision', head.compactRevision, manifest?.compactRevision],
     ['number of keys', keyCount, manifest?.keyCount],
   ] as const)
     if (expected !== undefined && String(found) !== String(expected))
-      throw unequal(`the ${what} of ${name} is ${found}, its manifest says ${expected}`);
+      throw unequal(`the ${what} of ${name} is ${found}, but its manifest says ${expected}`);
   if (proof === undefined) return;
   const compactRevision = BigInt(proof.compactRevision);
   if (!isComparable(proof, head) || (await examined.hashKv(compactRevision, signal)) === proof.hash) return;
-  // The examination tells keys apart by seeded digests. Compute the hash again with another seed, in case two keys collided.
+  // The integrity scan distinguishes keys by seeded digests. Recompute the hash with a different seed, in case two keys collided.
   const { revision, compactionFinished } = head;
   const options = { revision, compactRevision, compactionFinished, scratch, seed: randomInt(2 ** 32), signal };
   const hash = await hashKv(await recordsOf(db, signal), options);
   if (hash !== proof.hash)
     throw unequal(
-      `HashKV of ${name} at revision ${proof.revision} with compact revision ${proof.compactRevision} is ${hash}, ${proof.members.join(', ')} answered ${proof.hash}`,
+      `HashKV of ${name} at revision ${proof.revision} with compact revision ${proof.compactRevision} is ${hash}, but ${proof.members.join(', ')} reported ${proof.hash}`,
     );
 }
 
 function unequal(sentence: string): WardenError {
   return new WardenError('verification-failed', sentence, {
-    hint: 'restore another backup: this one differs from the data of its cluster',
+    hint: "restore another backup: this backup does not match its cluster's data",
   });
 }

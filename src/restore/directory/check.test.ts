@@ -35,62 +35,62 @@ function oldMember(dataDir: string): void {
   writeFileSync(join(dataDir, 'member/wal/0000000000000000-0000000000000000.wal'), 'old');
 }
 
-describe('fault 72: a place of a restore', () => {
-  test('may be missing or empty, also the WAL directory', async () => {
+describe('a target directory', () => {
+  test('may be missing or empty, and so may the WAL directory', async () => {
     mkdirSync(at('empty'));
     await check([target('m1', at('missing'), at('wal')), target('m2', at('empty'))]);
     expect(readdirSync(folder)).toEqual(['empty']);
   });
 
-  test('that holds anything is refused, and said what', async () => {
+  test('that is not empty is refused, and the error lists its contents', async () => {
     oldMember(at('m1'));
     await expect(check([target('m1', at('m1'))])).rejects.toMatchObject({
       code: 'refused',
-      message: `the data directory ${at('m1')} is not empty: it holds member`,
+      message: `the data directory ${at('m1')} is not empty: it contains member`,
       hint: '--replace moves it to m1.before-restore-TIME; nothing is ever deleted',
     });
     await check([target('m1', at('m1'))], true);
     for (const name of ['a', 'b', 'c', 'd']) writeFileSync(join(at('m1/member/wal'), name), '');
-    await expect(check([target('m1', at('new'), at('m1/member/wal'))])).rejects.toThrow(/is not empty: it holds .*, .*, .*, \.\.\./);
+    await expect(check([target('m1', at('new'), at('m1/member/wal'))])).rejects.toThrow(/is not empty: it contains .*, .*, .*, \.\.\./);
   });
 
-  test('that does not look like etcd is not replaced', async () => {
+  test('that does not look like an etcd directory is not replaced', async () => {
     mkdirSync(at('home/documents'), { recursive: true });
     mkdirSync(at('logs/nginx'), { recursive: true });
     await expect(check([target('m1', at('home'))], true)).rejects.toMatchObject({
       code: 'refused',
-      message: expect.stringContaining('is not a data directory of etcd'),
+      message: expect.stringContaining('is not an etcd data directory'),
     });
     await expect(check([target('m1', at('m1'), at('logs'))], true)).rejects.toMatchObject({
-      message: expect.stringContaining('is not a WAL directory of etcd'),
+      message: expect.stringContaining('is not an etcd WAL directory'),
     });
   });
 
-  test('is found behind a link, and not behind one that leads nowhere', async () => {
+  test('is resolved through a symbolic link, and a dangling link is refused', async () => {
     oldMember(at('real'));
     symlinkSync(at('real'), at('link'));
     symlinkSync(at('nowhere'), at('dangling'));
     await expect(check([target('m1', at('link'))])).rejects.toThrow(`${at('real')} is not empty`);
-    await expect(check([target('m1', at('dangling'))])).rejects.toThrow(/is a symbolic link that leads nowhere/);
+    await expect(check([target('m1', at('dangling'))])).rejects.toThrow(/is a dangling symbolic link/);
     mkdirSync(at('logs'));
     symlinkSync(at('logs'), at('real/wal'));
-    // Replaced with the directory that it lies in, it would be gone, and etcd would start without a log.
+    // The link would be replaced together with its parent directory, and etcd would start without a WAL.
     await expect(check([target('m1', at('real'), at('real/wal'))], true)).rejects.toThrow(/is a link in the data directory to .*logs/);
     rmSync(at('real'), { recursive: true });
     await check([target('m1', at('real'), at('real/deep/wal'))]);
   });
 
-  test('that is a file, has no folder around it, or is inside of another is refused', async () => {
+  test('that is a file, has no parent directory, or is inside the WAL directory is refused', async () => {
     writeFileSync(at('file'), '');
     await expect(check([target('m1', at('file'))])).rejects.toThrow(/is a file/);
     await expect(check([target('m1', at('no/such/m1'))])).rejects.toMatchObject({ code: 'refused', hint: `mkdir -p ${at('no/such')}` });
     await expect(check([target('m1', at('m1'), at('m1'))])).rejects.toThrow(/is also the data directory/);
-    await expect(check([target('m1', at('wal/m1'), at('wal'))])).rejects.toThrow(/there is no folder/);
+    await expect(check([target('m1', at('wal/m1'), at('wal'))])).rejects.toThrow(/the parent directory .* of the data directory/);
     mkdirSync(at('wal'));
     await expect(check([target('m1', at('wal/m1'), at('wal'))])).rejects.toThrow(/is inside the WAL directory/);
   });
 
-  test('is not shared by two members, not even as a folder of the other', async () => {
+  test('cannot be shared by two members, or nested in the directory of another member', async () => {
     const both = (a: BuildTarget, b: BuildTarget): Promise<void> => check([a, b]);
     await expect(both(target('m1', at('x')), target('m2', at('x')))).rejects.toMatchObject({ code: 'usage' });
     await expect(both(target('m1', at('x')), target('m2', at('y'), at('x')))).rejects.toMatchObject({ code: 'usage' });
@@ -98,12 +98,12 @@ describe('fault 72: a place of a restore', () => {
     await expect(both(target('m1', at('x')), target('m2', at('x/y')))).rejects.toThrow(/m1 and m2 share a directory/);
   });
 
-  test('on a disk that is too small is refused with the sum of all members', async () => {
+  test('on a disk with too little space is refused, and the error gives the total for all members', async () => {
     const targets = [target('m1', at('m1')), target('m2', at('m2'), at('wal'))];
     await expect(checkTargets(targets, { neededBytes: 2 ** 50, replace: false, plainFile: true })).rejects.toMatchObject({
       code: 'disk-full',
       message: expect.stringContaining(`${3 * 2 ** 50 + 2 * 64_000_000 + 2 * 2 ** 20} are needed`),
-      hint: expect.stringContaining(`${2 ** 50} for the plain file`),
+      hint: expect.stringContaining(`${2 ** 50} for the plain snapshot file`),
     });
   });
 });
@@ -111,7 +111,7 @@ describe('fault 72: a place of a restore', () => {
 describe('old data that was moved away', () => {
   const TIME = '20261123T010203Z';
 
-  test('is the model of the new directory, if an interruption left nothing in its place', async () => {
+  test('is the template for the new directory if an interruption left nothing at its path', async () => {
     oldMember(at(`m1.replaced-${TIME}`));
     writeFileSync(at(`m1.before-restore-${TIME}.restore.json`), '{}');
     expect((await findPlace(target('m1', at('m1')))).data.model?.path).toBe(at(`m1.replaced-${TIME}`));
@@ -121,7 +121,7 @@ describe('old data that was moved away', () => {
     expect((await findPlace(target('m1', at('m1')))).data.model?.path).toBe(at('m1'));
   });
 
-  test('takes no place in a mount point, and can be replaced in another directory', async () => {
+  test('does not make a mount point count as occupied, and can be replaced in an ordinary directory', async () => {
     mkdirSync(at('disk/lost+found'), { recursive: true });
     oldMember(at(`disk/disk.replaced-${TIME}`));
     await check([target('m1', at('disk'))]);
@@ -131,10 +131,10 @@ describe('old data that was moved away', () => {
   });
 });
 
-describe('what a killed restore left', () => {
+describe('the leftovers of a killed restore', () => {
   const DEAD = 'warden-4194304-1-00000000-0123456789ab';
 
-  test('of another machine is removed when it is old, and then no place is taken by it', async () => {
+  test('from another host are removed once they are old', async () => {
     const staging = at(stagingName(at('m1'), DEAD));
     mkdirSync(join(staging, 'data'), { recursive: true });
     const place = await findPlace(target('m1', at('m1')));
@@ -145,7 +145,7 @@ describe('what a killed restore left', () => {
     expect(readdirSync(folder)).toEqual([]);
   });
 
-  test('that belongs to another directory is left alone, and so is what only looks like it', async () => {
+  test('are kept if they belong to a different directory, or only have a similar name', async () => {
     mkdirSync(at(stagingName('m2', DEAD)));
     mkdirSync(at('.m1.restore-mine'));
     const place = await findPlace(target('m1', at('m1')));
@@ -153,7 +153,7 @@ describe('what a killed restore left', () => {
     expect(readdirSync(folder)).toHaveLength(2);
   });
 
-  test('in a WAL directory counts only without a log beside it', async () => {
+  test('in a WAL directory count only if no WAL file is next to them', async () => {
     mkdirSync(at('wal'));
     writeFileSync(at('wal/unfinished-restore.wal'), 'not ours');
     await expect(check([target('m1', at('m1'), at('wal'))])).rejects.toMatchObject({
@@ -165,7 +165,7 @@ describe('what a killed restore left', () => {
     expect((await findLeftovers(place)).blocked).toBe(false);
   });
 
-  test('in a WAL directory takes only its own half along: no other directory, and none that an etcd was started on since', async () => {
+  test('in a WAL directory include only the matching data directory, and only if etcd has not been started on it', async () => {
     for (const path of ['m1/member/snap', 'elsewhere', 'wal']) mkdirSync(at(path), { recursive: true });
     const place = await findPlace(target('m1', at('m1'), at('wal')));
     const markedFor = async (path: string, inode = at(path)): Promise<Awaited<ReturnType<typeof findLeftovers>>> => {
@@ -184,7 +184,7 @@ describe('what a killed restore left', () => {
   });
 });
 
-describe('the label of SELinux', () => {
+describe('the SELinux label', () => {
   const { signal } = new AbortController();
 
   function fakeChcon(script: string): { selinux: string; chcon: string } {
@@ -194,12 +194,12 @@ describe('the label of SELinux', () => {
     return { selinux: at('selinux'), chcon: at('chcon') };
   }
 
-  test('is taken from the directory that is replaced', async () => {
+  test('is copied from the directory that is replaced', async () => {
     await labelLike('/old', '/new', { signal, hint: '' }, fakeChcon(`echo "$@" >${at('said')}`));
     expect(readFileSync(at('said'), 'utf8')).toBe('--recursive --reference=/old /new\n');
   });
 
-  test('that cannot be given is said, since etcd would not be let in', async () => {
+  test('that cannot be set is reported, because etcd would be denied access', async () => {
     const failing = fakeChcon('echo chcon: permission denied >&2; exit 1');
     await expect(labelLike('/old', '/new', { signal, hint: '' }, failing)).rejects.toMatchObject({
       code: 'refused',
@@ -207,7 +207,7 @@ describe('the label of SELinux', () => {
     });
   });
 
-  test('is no matter where there is none', async () => {
+  test('is ignored on a host without SELinux', async () => {
     const { chcon } = fakeChcon(`touch ${at('ran')}`);
     await labelLike('/old', '/new', { signal, hint: '' }, { selinux: at('no'), chcon });
     expect(existsSync(at('ran'))).toBe(false);

@@ -17,16 +17,16 @@ import { BLOCKER, BUILDING, findPlace, type Directory, type Place } from './plac
 import { WAL_FILE_BYTES } from './wal.ts';
 
 export interface CheckOptions {
-  /** Size of the database. Every target needs as much. */
+  /** The size of the database. Every target needs this much space. */
   readonly neededBytes: number;
   readonly replace: boolean;
   readonly owner?: Owner | undefined;
-  /** etcdutl also needs a plain file of the same size beside the first target. */
+  /** etcdutl also needs a plain snapshot file of the same size next to the first target. */
   readonly plainFile?: boolean;
   readonly signal?: AbortSignal;
 }
 
-/** Time limit for looking at the open files of all processes. */
+/** The timeout for scanning the open files of all processes. */
 const IN_USE_TIMEOUT_MS = 30_000;
 const SMALL_FILES_BYTES = 2 ** 20;
 
@@ -44,7 +44,7 @@ export async function checkPlaces(places: readonly Place[], options: CheckOption
   await checkSpace(places.flatMap((place, index) => demandsOf(place, options, index === 0)));
 }
 
-/** Checks again before anything is moved. Building takes minutes, and an etcd may have started meanwhile. */
+/** Rechecks before anything is moved. Building takes minutes, and etcd may have started in the meantime. */
 export async function checkUnchanged(places: readonly Place[], signal: AbortSignal): Promise<void> {
   for (const place of places) {
     const now = await findPlace(place.target);
@@ -72,7 +72,7 @@ async function refuseUsed({ target }: Place, directories: readonly Directory[], 
   const paths = directories.map(({ path }) => path);
   const timeout = AbortSignal.timeout(IN_USE_TIMEOUT_MS);
   const found = await findProcessUsing(paths, signal === undefined ? timeout : AbortSignal.any([signal, timeout]));
-  if (found !== undefined) throw refused(`${paths.join(' and ')} is in use: ${found}`, `stop the etcd of ${target.member} first`);
+  if (found !== undefined) throw refused(`${paths.join(' and ')} is in use: ${found}`, `stop etcd on ${target.member} first`);
 }
 
 async function checkPlace(place: Place, { replace, owner, signal }: CheckOptions): Promise<void> {
@@ -80,7 +80,7 @@ async function checkPlace(place: Place, { replace, owner, signal }: CheckOptions
   const leftovers = await findLeftovers(place);
   const directories = directoriesOf(place);
   const isLeftover = (each: Directory): boolean => (each === data ? leftovers.data !== undefined : leftovers.blocked);
-  // The restore removes the leftovers of a killed restore by itself.
+  // The restore automatically removes the leftovers of a killed restore.
   const occupied = directories.filter((each) => each.contents.length > 0 && !isLeftover(each));
   if (replace) for (const each of occupied) refuseForeign(each, each === data);
   await refuseUsed(place, occupied, signal);
@@ -88,8 +88,8 @@ async function checkPlace(place: Place, { replace, owner, signal }: CheckOptions
   for (const each of directories) {
     if ((await whyNotWrite(each.buildFolder)) !== undefined)
       throw refused(
-        `cannot create ${each.path}: user ${process.geteuid?.()}, who runs this, may not write to ${each.buildFolder}`,
-        'run the restore as root, or restore to a folder of your own and move the result',
+        `cannot create ${each.path}: the current user (${process.geteuid?.()}) has no write permission for ${each.buildFolder}`,
+        'run the restore as root, or restore to a directory that you own and move the result',
       );
     checkOwner(each.path, await ownerOf(each, owner));
   }
@@ -97,21 +97,21 @@ async function checkPlace(place: Place, { replace, owner, signal }: CheckOptions
 
 function refuseOccupied({ path, built, contents }: Directory, isData: boolean): void {
   throw refused(
-    `the ${isData ? 'data' : 'WAL'} directory ${path} is not empty: it holds ${some(contents)}`,
+    `the ${isData ? 'data' : 'WAL'} directory ${path} is not empty: it contains ${some(contents)}`,
     contents.includes(BLOCKER)
-      ? `another restore is building it, or was killed less than an hour ago on another machine or in another container, or ${BLOCKER} names another data directory`
+      ? `another restore is building it, or was killed less than an hour ago on another host or in another container, or ${BLOCKER} refers to a different data directory`
       : built === 'inside'
-        ? "it is a mount point: --replace moves etcd's files in it to a name with .before-restore- and the time"
+        ? 'it is a mount point: --replace renames the etcd files in it with the suffix .before-restore-TIME'
         : `--replace moves it to ${basename(path)}.before-restore-TIME; nothing is ever deleted`,
   );
 }
 
-/** --replace must not move away the data of another program. */
+/** --replace must not move another application's data. */
 function refuseForeign({ path, contents }: Directory, isData: boolean): void {
   if (contents.some((name) => (isData ? name === 'member' || isMovedAway(name) : name.endsWith('.wal')))) return;
   throw refused(
-    `${path} is not a ${isData ? 'data' : 'WAL'} directory of etcd: it holds ${some(contents)}`,
-    `${isData ? `a data directory holds ${join(path, 'member')}; ` : ''}if you do not need this directory, move it away yourself`,
+    `${path} is not an etcd ${isData ? 'data' : 'WAL'} directory: it contains ${some(contents)}`,
+    `${isData ? `a data directory contains ${join(path, 'member')}; ` : ''}if you do not need this directory, move it away manually`,
   );
 }
 
@@ -141,7 +141,9 @@ function demandsOf({ data, wal, target }: Place, { neededBytes, plainFile }: Che
   return [
     { folder: data.buildFolder, bytes: neededBytes + SMALL_FILES_BYTES, what: `the database of ${target.member}` },
     { folder: wal?.buildFolder ?? data.buildFolder, bytes: WAL_FILE_BYTES, what: `the WAL of ${target.member}` },
-    ...(first && plainFile === true ? [{ folder: data.buildFolder, bytes: neededBytes, what: 'the plain file that etcdutl reads' }] : []),
+    ...(first && plainFile === true
+      ? [{ folder: data.buildFolder, bytes: neededBytes, what: 'the plain snapshot file that etcdutl reads' }]
+      : []),
   ];
 }
 
@@ -156,8 +158,8 @@ async function checkSpace(demands: readonly Demand[]): Promise<void> {
     const free = await roomIn(folder);
     const needed = group.reduce((sum, { bytes }) => sum + bytes, 0);
     if (free === undefined || needed <= free) continue;
-    throw new WardenError('disk-full', `the disk of ${folder} is too small: ${free} bytes are free, ${needed} are needed`, {
-      hint: `${group.map(({ what, bytes }) => `${bytes} for ${what}`).join(', ')}; free ${needed - free} bytes, or restore to another disk`,
+    throw new WardenError('disk-full', `not enough disk space in ${folder}: ${free} bytes are free, ${needed} are needed`, {
+      hint: `${group.map(({ what, bytes }) => `${bytes} for ${what}`).join(', ')}; free up ${needed - free} bytes, or restore to another disk`,
     });
   }
 }

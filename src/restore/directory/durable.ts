@@ -5,7 +5,10 @@ import { diskError } from '../../archive/disk-errors.ts';
 import { syncFolder } from '../../store/local/folders.ts';
 import { makePrivate } from '../../store/local/share.ts';
 
-/** Writes a new file with mode 0600. @param length pads the file with a hole up to this length. */
+/**
+ * Writes a new file with mode 0600.
+ * @param length pads the file with a hole up to this length
+ */
 export async function writeNew(path: string, bytes: Uint8Array, length = bytes.length): Promise<void> {
   try {
     const handle = await open(path, 'wx', 0o600);

@@ -1,8 +1,8 @@
-/** Writes protobuf fields, and JSON in the form of Go's encoding/json. The result must equal etcd's own byte for byte. */
+/** Encodes protobuf fields, and JSON as Go's encoding/json does. The result must match etcd's output byte for byte. */
 import type { NewMember } from '../../etcd/types.ts';
 import { varintBytes } from '../../mvcc/protobuf.ts';
 
-/** A field that holds a number. Unlike protobuf libraries, this writes zero too. */
+/** Encodes a varint field. Unlike protobuf libraries, this also writes zero. */
 export function numberField(field: number, value: bigint | number): Buffer {
   return Buffer.from([...varintBytes(BigInt(field << 3)), ...varintBytes(BigInt(value))]);
 }
@@ -11,7 +11,7 @@ export function bytesField(field: number, value: Uint8Array): Buffer {
   return Buffer.concat([Buffer.from([...varintBytes(BigInt((field << 3) | 2)), ...varintBytes(BigInt(value.length))]), value]);
 }
 
-/** A member that has never started, so it has no client URLs. JSON.stringify cannot write a 64-bit id. */
+/** Encodes a member that has never started, so it has no client URLs. JSON.stringify cannot write a 64-bit ID. */
 export function memberJson({ id, peerUrls, name }: NewMember): Buffer {
   return Buffer.from(`{"id":${id},${peerUrlsPart(peerUrls)},"name":${goString(name)}}`);
 }
@@ -20,7 +20,7 @@ export function raftAttributesJson(peerUrls: readonly string[]): string {
   return `{${peerUrlsPart(peerUrls)}}`;
 }
 
-/** A string in quotes. Go also escapes `<`, `>`, `&` and two separators, for use in web pages. */
+/** Quotes a string as Go does, which also escapes `<`, `>`, `&`, U+2028 and U+2029 for use in HTML. */
 export function goString(text: string): string {
   return JSON.stringify(text.toWellFormed()).replace(
     /[<>&\u2028\u2029]/g,

@@ -1,6 +1,7 @@
 /**
- * Removes what a killed restore left: the folders in which it was building, and a half-published pair of data and WAL
- * directories. Both carry the name of the process that made them. publish.ts describes the pair and its blocker file.
+ * Removes the leftovers of a killed restore: its staging directories, and a half-published pair of data and WAL
+ * directories. Both carry the name of the process that created them. publish.ts describes the pair and its blocker
+ * file.
  */
 import { lstat, readdir, readFile, rm, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -8,7 +9,7 @@ import { syncFolder } from '../../store/local/folders.ts';
 import { isLeftBehind } from '../../store/temporary.ts';
 import { BLOCKER, stagingName, type Directory, type Place } from './place.ts';
 
-/** Content of the file that keeps etcd from starting on an unfinished pair. */
+/** The content of the file that prevents etcd from starting on an unfinished pair. */
 export interface Blocker {
   /** `temporaryName()` of the process that publishes the pair. */
   readonly writer: string;
@@ -20,11 +21,11 @@ export interface Leftovers {
   readonly staging: readonly string[];
   /** The data directory of an unfinished pair. */
   readonly data: string | undefined;
-  /** The WAL directory holds the blocker of an unfinished pair. */
+  /** The WAL directory contains the blocker of an unfinished pair. */
   readonly blocked: boolean;
 }
 
-/** A process on another machine or in another container counts as dead when it did not write for so long. */
+/** A process on another host or in another container is considered dead once it has not written for this long. */
 const ABANDONED_AFTER_MS = 3_600_000;
 
 export async function findLeftovers({ data, wal }: Place): Promise<Leftovers> {
@@ -34,12 +35,12 @@ export async function findLeftovers({ data, wal }: Place): Promise<Leftovers> {
   const { path, dev, ino } = blocker.data;
   const found = await lstat(path, { bigint: true }).catch(() => undefined);
   if (found === undefined || `${found.dev}:${found.ino}` !== `${dev}:${ino}`) return { staging, data: undefined, blocked: true };
-  // Other users may be able to write the blocker. So its path is removed only if it is the data directory of this restore.
+  // Other users may be able to write the blocker, so its path is removed only if it is the data directory of this restore.
   const ours = (path === data.path || path === join(data.path, 'member')) && !(await hasLog(path));
   return { staging, data: ours ? path : undefined, blocked: ours };
 }
 
-/** An etcd that was started without the WAL directory has made its own log here. Then the data is in use, and no leftover. */
+/** An etcd that was started without the WAL directory has created its own WAL here. The data is then in use, and not a leftover. */
 async function hasLog(path: string): Promise<boolean> {
   const found = await Promise.all([join(path, 'wal'), join(path, 'member', 'wal')].map((log) => lstat(log).catch(() => undefined)));
   return found.some((each) => each !== undefined);
@@ -52,9 +53,9 @@ export async function removeLeftovers({ data, wal }: Place, leftovers: Leftovers
     await syncFolder(data.buildFolder);
   }
   if (!leftovers.blocked || wal === undefined) return;
-  // The blocker goes last: without it, etcd would start on half of the pair.
+  // The blocker is removed last: without it, etcd would start on half of the pair.
   await rm(join(wal.path, BLOCKER), { force: true });
-  // The directory is not empty if it still holds an old log.
+  // The directory is not empty if it still contains an old WAL.
   if (wal.built === 'beside') await rmdir(wal.path).catch(() => undefined);
   await syncFolder(wal.buildFolder);
 }
@@ -66,7 +67,7 @@ export async function removeTree(path: string): Promise<void> {
 
 async function stagingOf({ path, buildFolder }: Directory): Promise<readonly string[]> {
   const prefix = stagingName(path, '');
-  const names = await readdir(buildFolder).catch(() => []); // without the right to list a folder, no restore has built there
+  const names = await readdir(buildFolder).catch(() => []); // without permission to list the directory, no restore can have staged there
   const found: string[] = [];
   for (const name of names.filter((each) => each.startsWith(prefix))) {
     const staging = join(buildFolder, name);
@@ -75,7 +76,7 @@ async function stagingOf({ path, buildFolder }: Directory): Promise<readonly str
   return found;
 }
 
-/** @returns undefined unless the process that wrote the blocker is dead. With a log beside it, the pair is complete. */
+/** @returns undefined unless the process that wrote the blocker is dead. If there is a WAL next to the blocker, the pair is complete. */
 async function readBlocker({ path, existing, contents }: Directory): Promise<Blocker | undefined> {
   if (existing === undefined || contents.some((name) => name !== BLOCKER)) return undefined;
   try {
@@ -84,7 +85,7 @@ async function readBlocker({ path, existing, contents }: Directory): Promise<Blo
     const { mtimeMs } = await stat(file);
     return isLeftBehind(blocker.writer, Date.now() - mtimeMs, ABANDONED_AFTER_MS) === true ? blocker : undefined;
   } catch {
-    return undefined; // no file, or not one of ours: the check then reports a directory that is not empty
+    return undefined; // no file, or not one of ours: the check then reports that the directory is not empty
   }
 }
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { parseOwner } from './owner.ts';
 
-test('a group is found by its name with the getent of Alpine, which takes each word for a name', async () => {
+test("a group is found by name with Alpine's getent, which treats every argument as a name", async () => {
   const folder = mkdtempSync(join(tmpdir(), 'owner-'));
   const script = '#!/bin/sh\nshift\nfor name; do [ "$name" = etcd ] || exit 2; echo "etcd:x:52034:"; done\n';
   writeFileSync(join(folder, 'getent'), script, { mode: 0o755 });

@@ -1,4 +1,4 @@
-/** Decides who owns the restored directories. On most machines etcd runs as its own user. */
+/** Decides who owns the restored directories. On most hosts etcd runs as a dedicated user. */
 import { execFile } from 'node:child_process';
 import { stat } from 'node:fs/promises';
 import { promisify } from 'node:util';
@@ -6,7 +6,7 @@ import { isRoot, mayGiveTo, ourselves, type Owner } from '../../local-data/owner
 import { refused, usageError } from '../errors.ts';
 import type { Directory } from './place.ts';
 
-/** `id` and `getent` answer at once. The limit is for directory services that hang. */
+/** `id` and `getent` normally return immediately. The timeout is for directory services that hang. */
 const LOOKUP_TIMEOUT_MS = 5_000;
 const LARGEST_ID = 2 ** 32 - 2;
 
@@ -14,10 +14,10 @@ const LARGEST_ID = 2 ** 32 - 2;
 export async function parseOwner(text: string, signal: AbortSignal): Promise<Owner> {
   const [user = '', group = ''] = text.split(':');
   const uid = await idOf(user, ['id', '-u', '--', user], signal);
-  // Without `--`, which getent of Alpine takes for a name.
+  // Omit `--`, which Alpine's getent treats as a name.
   if (group !== '') return { uid, gid: await idOf(group, ['getent', 'group', group], signal) };
   const gid = await idOf('', ['id', '-g', '--', user], signal).catch((error: unknown) => {
-    // A numeric user may be unknown on this machine. Containers use the same number for the group.
+    // A numeric user may be unknown on this host. Containers use the same number for the group.
     if (/^\d+$/.test(user)) return uid;
     throw error;
   });
@@ -34,12 +34,12 @@ async function idOf(name: string, [program, ...args]: readonly [string, ...strin
     signal.throwIfAborted();
   }
   const kind = program === 'getent' ? 'group' : 'user';
-  throw usageError(`--owner: this machine has no ${kind} ${JSON.stringify(args.at(-1))}`, 'give USER, USER:GROUP, or their numbers');
+  throw usageError(`--owner: this host has no ${kind} ${JSON.stringify(args.at(-1))}`, 'give USER, USER:GROUP, or their numbers');
 }
 
 /**
  * A new directory gets the owner of the directory that it replaces. If there is none, root uses the owner of the parent
- * folder. Other users keep the directory: a parent such as /tmp belongs to root.
+ * directory. Other users keep ownership themselves, because a parent such as /tmp belongs to root.
  */
 export async function ownerOf({ model, buildFolder }: Directory, wanted: Owner | undefined): Promise<Owner> {
   if (wanted !== undefined) return wanted;
@@ -51,7 +51,7 @@ export function checkOwner(path: string, owner: Owner): void {
   if (mayGiveTo(owner)) return;
   const { uid, gid } = owner;
   throw refused(
-    `${path} must belong to user ${uid} and group ${gid}, but user ${process.getuid?.()}, who runs this, may not give files away`,
+    `${path} must belong to user ${uid} and group ${gid}, but the current user (${process.getuid?.()}) is not permitted to change file ownership`,
     `run the restore as root, or as that user: sudo -u '#${uid}' etcd-warden restore ...`,
   );
 }

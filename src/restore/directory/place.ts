@@ -1,6 +1,6 @@
 /**
- * Finds out where the directories of one member go. A directory is built beside its final place and then renamed.
- * A mount point cannot be replaced by a rename. There the new `member` folder is built inside, and renamed there.
+ * Resolves where the directories of one member go. A directory is built next to its final path and then renamed. A
+ * rename cannot replace a mount point, so there the new `member` directory is built and renamed inside the mount point.
  */
 import type { Stats } from 'node:fs';
 import { lstat, readdir, realpath, stat } from 'node:fs/promises';
@@ -14,41 +14,44 @@ import { refused } from '../errors.ts';
 import type { BuildTarget } from '../types.ts';
 
 export interface Directory {
-  /** Without links. */
+  /** The path with symbolic links resolved. */
   readonly path: string;
   readonly built: 'beside' | 'inside';
-  /** The new directory is built in this folder, which is on the same file system. */
+  /** The parent directory for staging, which is on the same file system. */
   readonly buildFolder: string;
   readonly existing: Stats | undefined;
-  /** The new directory gets its owner, mode and SELinux label. After an interruption, the old one may have been moved away already. */
+  /**
+   * The directory whose owner, mode and SELinux label the new directory gets. After an interruption, it may already
+   * have been moved away.
+   */
   readonly model: { readonly path: string; readonly stats: Stats } | undefined;
-  /** Names in the directory that etcd or a user put there. */
+  /** The entries that etcd or a user created in the directory. */
   readonly contents: readonly string[];
 }
 
 export interface Place {
   readonly target: BuildTarget;
   readonly data: Directory;
-  /** Undefined = the WAL is in the data directory and is renamed together with the data. */
+  /** Undefined if the WAL is in the data directory and is renamed together with the data. */
   readonly wal: Directory | undefined;
   /** Relative path of the WAL in the data directory, when `wal` is undefined. */
   readonly walInside: string;
-  /** Beside the data directory, or in it if the parent folder is read-only, as in a container with a volume. */
+  /** The record is next to the data directory, or inside it if the parent is read-only, as in a container with a volume. */
   readonly recordPath: string;
 }
 
 export const RECORD = '.restore.json';
-/** Follows the name of a directory that was moved away. The time comes after it. */
+/** The suffix of a directory that was moved away. A timestamp follows it. */
 export const KEPT = '.before-restore-';
 /** Keeps etcd from starting on an incomplete WAL directory, see publish.ts. */
 export const BLOCKER = 'unfinished-restore.wal';
 
-/** For errors about what another process did meanwhile. */
+/** Completes error messages about what another process did in the meantime. */
 export const BUILDING = 'the restore was being built';
 
 const STAGING = /^\..*\.restore-(?=warden-)/;
 
-/** @param writer `temporaryName()` of the process that builds in the folder */
+/** @param writer `temporaryName()` of the process that builds in the staging directory */
 export function stagingName(path: string, writer: string): string {
   return `.${basename(path).slice(0, 100)}.restore-${writer}`;
 }
@@ -58,14 +61,14 @@ export async function findPlace(target: BuildTarget): Promise<Place> {
   const dataPath = await resolveDirectory(target.dataDir, 'data directory');
   const walPath = target.walDir === undefined ? undefined : await resolveWal(target.walDir, target.dataDir, dataPath);
   if (walPath === dataPath)
-    throw refused(`the WAL directory ${walPath} is also the data directory`, 'leave out --wal-dir: the WAL is then in member/wal');
+    throw refused(`the WAL directory ${walPath} is also the data directory`, 'omit --wal-dir: the WAL is then in member/wal');
   if (walPath !== undefined && isWithin(dataPath, walPath))
     throw refused(`the data directory ${dataPath} is inside the WAL directory ${walPath}`, 'give etcd a separate WAL directory');
   const data = await findDirectory(dataPath, 'data directory', mounts, walPath);
   const inner = mountIn(join(dataPath, 'member'), mounts);
   if (inner !== undefined)
     throw refused(
-      `${inner} is a mount point: a restore would move it with the old data, which would be back after the next boot`,
+      `${inner} is a mount point: a restore would move it with the old data, which would reappear after the next boot`,
       `mount that disk outside of ${dataPath}, start etcd with --wal-dir, and restore with the same flag`,
     );
   const renamed = data.built === 'beside' ? dataPath : join(dataPath, 'member');
@@ -84,9 +87,9 @@ type Kind = 'data directory' | 'WAL directory';
 
 async function findDirectory(path: string, kind: Kind, mounts: readonly Mount[], walPath: string | undefined): Promise<Directory> {
   const existing = await stat(path).catch(() => undefined);
-  if (existing !== undefined && !existing.isDirectory()) throw refused(`the ${kind} ${path} is a file`, 'name a directory');
+  if (existing !== undefined && !existing.isDirectory()) throw refused(`the ${kind} ${path} is a file`, 'specify a directory');
   const names = existing === undefined ? [] : await readdir(path).catch(notReadable(kind, path));
-  // A mount point, or a directory that holds one. A container may not see the mount of its volume, but `lost+found` shows it.
+  // The path is a mount point or contains one. A container may not see the mount of its volume, but `lost+found` reveals it.
   const inside = existing !== undefined && (mountIn(path, mounts) !== undefined || names.includes('lost+found'));
   return {
     path,
@@ -98,7 +101,7 @@ async function findDirectory(path: string, kind: Kind, mounts: readonly Mount[],
   };
 }
 
-/** @returns the directory that was here last, if a restore or a replacement moved it away */
+/** @returns the directory that was most recently at this path, if a restore or a member replacement moved it away */
 async function movedAwayFrom(path: string): Promise<Directory['model']> {
   const folder = dirname(path);
   const names = (await readdir(folder).catch(() => [])).filter((name) => name.startsWith(`${basename(path)}.`) && isMovedAway(name));
@@ -108,11 +111,11 @@ async function movedAwayFrom(path: string): Promise<Directory['model']> {
       return stats?.isDirectory() === true ? [{ path: join(folder, name), stats }] : [];
     }),
   );
-  // The move changed this time.
+  // The rename updated the ctime.
   return found.flat().toSorted((a, b) => b.stats.ctimeMs - a.stats.ctimeMs)[0];
 }
 
-/** Ignores what earlier restores and replacements left, the folder of ext file systems, and the separate WAL directory. */
+/** Ignores the leftovers of earlier restores and replacements, `lost+found` of ext file systems, and the separate WAL directory. */
 function isContent(name: string, path: string, walPath: string | undefined): boolean {
   if (name === 'lost+found' || STAGING.test(name) || name.includes(KEPT) || isMovedAway(name) || name === `${basename(path)}${RECORD}`)
     return false;
@@ -124,7 +127,7 @@ async function resolveWal(path: string, dataDir: string, dataPath: string): Prom
   const inside = join(dataPath, relative(resolve(dataDir), resolve(path)));
   const real = await realpath(inside).catch(() => inside);
   if (real === inside) return inside;
-  // The restore would replace the link together with the data directory. Then etcd would find no log, and start as a new cluster.
+  // The restore would replace the link together with the data directory. etcd would then find no WAL, and start as a new cluster.
   throw refused(
     `the WAL directory ${path} is a link in the data directory to ${real}: a restore would remove the link`,
     `start etcd with ${command('--wal-dir', real)}, and restore with the same flag`,
@@ -139,14 +142,14 @@ async function resolveDirectory(path: string, kind: Kind): Promise<string> {
   if (real !== undefined) return real;
   const found = await lstat(path).catch(() => undefined);
   if (found?.isSymbolicLink() === true)
-    throw refused(
-      `the ${kind} ${path} is a symbolic link that leads nowhere`,
-      'create the directory that the link names, or remove the link',
-    );
+    throw refused(`the ${kind} ${path} is a dangling symbolic link`, 'create the directory that the link points to, or remove the link');
   const parent = dirname(path);
   return join(
     await realpath(parent).catch((error: unknown) => {
-      throw refused(`there is no folder ${parent} for the ${kind} ${path}: ${asError(error).message}`, command('mkdir', '-p', parent));
+      throw refused(
+        `cannot access the parent directory ${parent} of the ${kind} ${path}: ${asError(error).message}`,
+        command('mkdir', '-p', parent),
+      );
     }),
     basename(path),
   );
@@ -154,6 +157,6 @@ async function resolveDirectory(path: string, kind: Kind): Promise<string> {
 
 function notReadable(kind: Kind, path: string): (error: unknown) => never {
   return (error) => {
-    throw refused(`cannot read the ${kind} ${path}: ${asError(error).message}`, 'run the restore as the user of etcd, or as root');
+    throw refused(`cannot read the ${kind} ${path}: ${asError(error).message}`, 'run the restore as the etcd user, or as root');
   };
 }

@@ -1,15 +1,17 @@
 /**
- * Puts the new directories in place. After a crash, the target is empty or complete, and the old directory still exists.
+ * Moves the new directories into place. After a crash, the target is empty or complete, and the old directory still
+ * exists.
  *
  * A separate WAL directory needs a second rename, and etcd would start on either half of the pair. Without the WAL it
- * starts as a new cluster, and members that are added later never get the data. Without the data it starts empty.
- * So the steps are:
+ * starts as a new cluster, and members that are added later never get the data. Without the data it starts empty. The
+ * steps are therefore:
  *
- * 1. A blocker file goes into the WAL directory. It ends in `.wal` but is not named like a WAL file. etcd ignores it
- *    beside a log. Without a log, etcd of every release tries to open the file, and exits.
- * 2. The old log moves away, its first file first. etcd cannot use the end of a log, but takes its beginning for an older state.
- * 3. The old data moves away, and the new data moves in.
- * 4. The new log moves in with one rename. From then on etcd starts, on both halves.
+ * 1. A blocker file is placed in the WAL directory. It ends in `.wal` but is not named like a WAL file. etcd ignores it
+ *   next to a real WAL. Without a WAL, every etcd release tries to open the file, and exits.
+ * 2. The old WAL is moved away, starting with its first file. etcd cannot use the tail of a WAL, but would mistake its
+ *   head for an older state.
+ * 3. The old data is moved away, and the new data is moved in.
+ * 4. The new WAL is moved in with one rename. From then on etcd can start, with both halves.
  */
 import { lstat, mkdir, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
@@ -27,17 +29,21 @@ import { BLOCKER, BUILDING, KEPT, RECORD, stagingName, type Directory, type Plac
 import type { Staging } from './staging.ts';
 import { WAL_FILE_NAME } from './wal.ts';
 
-const LABEL_HINT = 'run it as root in a domain that may relabel files, or restore to a new directory and use restorecon on it';
+const LABEL_HINT =
+  'run the restore as root in an SELinux domain that may relabel files, or restore to a new directory and use restorecon on it';
 
 export interface Published {
   readonly kept: readonly string[];
   /** Removes the blocker. After that, nothing can be undone. */
   finish(): Promise<void>;
-  /** Puts everything back, because another member failed. @returns the error to throw */
+  /**
+   * Rolls everything back because another member failed.
+   * @returns the error to throw
+   */
   undo(cause: unknown): Promise<Error>;
 }
 
-/** Folder in the staging folder that becomes the WAL directory if there is none yet. */
+/** The subdirectory of the staging directory that becomes the WAL directory if there is none yet. */
 const WAL_FOLDER = 'wal';
 
 /** Sets owner, mode and SELinux label, and writes the blocker. The caller must sync afterwards. */
@@ -54,12 +60,12 @@ export async function finishStaging(staging: Staging, owner: Owner | undefined, 
     await giveTo(wal.folder, await ownerOf(place.wal, owner), undefined);
     await copyLabel(place.wal, wal.folder, signal);
   }
-  // The staging folder itself keeps its owner until it is removed.
+  // The staging directory itself keeps its owner until it is removed.
   await giveTo(data, dataOwner, place.data.built === 'beside' ? place.data.model?.stats : undefined);
   await copyLabel(place.data, folder, signal);
 }
 
-/** With another SELinux label, etcd could not open the files. A new directory needs no change: it has the label of its parent. */
+/** With a different SELinux label, etcd could not open the files. A new directory needs no change: it inherits the label of its parent. */
 async function copyLabel({ model }: Directory, to: string, signal: AbortSignal): Promise<void> {
   if (model !== undefined) await labelLike(model.path, to, { signal, hint: LABEL_HINT });
 }
@@ -68,7 +74,7 @@ async function copyLabel({ model }: Directory, to: string, signal: AbortSignal):
 export async function publish(staging: Staging, record: Buffer, time: Date): Promise<Published> {
   const { place, wal } = staging;
   const renames = new Renames(BUILDING);
-  // As in the names of backups: without colons, and sortable.
+  // The timestamp is sortable and has no colons, as in backup IDs.
   const suffix = `${KEPT}${time.toISOString().replace(/[-:]|\.\d+/g, '')}`;
   const { from, to } = dataRename(staging);
   try {
@@ -107,7 +113,7 @@ function dataRename({ place, data }: Staging): { readonly from: string; readonly
   return { from: join(data, 'member'), to: join(place.data.path, 'member') };
 }
 
-/** Comes before the data, so that no restored directory is without a record. */
+/** Runs before the data is moved, so that every restored directory has a record. */
 async function putRecord({ recordPath, data, target }: Place, record: Buffer, suffix: string, renames: Renames): Promise<void> {
   // The record of a directory that no longer exists is overwritten.
   const old = data.contents.length > 0 ? await lstat(recordPath).catch(() => undefined) : undefined;
@@ -127,7 +133,7 @@ async function putRecord({ recordPath, data, target }: Place, record: Buffer, su
 async function putBlocker(wal: Directory, staged: string, renames: Renames): Promise<void> {
   if (wal.existing === undefined) return renames.put(staged, wal.path);
   const path = join(wal.path, BLOCKER);
-  await rm(path, { force: true }); // of an earlier restore that was killed after its last rename
+  await rm(path, { force: true }); // left by an earlier restore that was killed after its last rename
   return renames.put(join(staged, BLOCKER), path);
 }
 

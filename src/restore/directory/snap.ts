@@ -1,5 +1,5 @@
 /**
- * Writes the .snap file beside the database. It holds the v2 store as JSON in a raft snapshot with a CRC.
+ * Writes the .snap file next to the database. It contains the v2 store as JSON in a raft snapshot with a CRC.
  * etcd 3.4 to 3.6 load the members from this file. etcd 3.7 reads them from the database, but its etcdutl writes the file too.
  *
  * Sources: etcd server/etcdserver/api/snap (snapshotter.go, snappb), api/v2store (store.go, node.go), api/membership (storev2.go).
@@ -17,7 +17,7 @@ export interface LogPosition {
 
 const V2_STORE_VERSION = 2;
 
-/** The name holds term and index in hex. etcd loads the highest one that has a snapshot record in the WAL. */
+/** The name contains the term and index in hex. etcd loads the newest file that has a snapshot record in the WAL. */
 export function snapFileName(cluster: NewCluster, { index, term } = positionOf(cluster)): string {
   return `${hex16(term)}-${hex16(index)}.snap`;
 }
@@ -28,12 +28,12 @@ export function encodeSnap(cluster: NewCluster, minor: EtcdMinor, { index, term 
   return Buffer.concat([numberField(1, updateCrc32c(0, snapshot)), bytesField(2, snapshot)]);
 }
 
-/** A restored log begins with one entry for each member. */
+/** A restored log starts with one entry for each member. */
 function positionOf({ members }: NewCluster): LogPosition {
   return { index: BigInt(members.length), term: 1n };
 }
 
-/** Leaves out statistics and the history of events: etcd keeps the values of an empty store for missing fields. */
+/** Omits the statistics and the event history: for missing fields, etcd keeps the values of an empty store. */
 function encodeV2Store({ members }: NewCluster): Buffer {
   const nodes = members.map(({ id, peerUrls }, index) => {
     const path = `/0/members/${id.toString(16)}`;
@@ -47,7 +47,7 @@ function encodeV2Store({ members }: NewCluster): Buffer {
   return Buffer.from(`{"Root":${root},"CurrentIndex":${members.length},"CurrentVersion":${V2_STORE_VERSION}}`);
 }
 
-/** @param children undefined for a value; a folder may have none */
+/** @param children undefined for a value; may be empty for a directory */
 function node(path: string, index: number, value: string, children: readonly (readonly [string, string])[] | undefined): string {
   const inside = children === undefined ? 'null' : `{${children.map(([name, child]) => `"${name}":${child}`).join(',')}}`;
   // Go's zero time means that the node never expires.

@@ -1,4 +1,4 @@
-/** The hidden folders in which one member is built. Each is on the file system of the final directory. */
+/** The hidden directories in which one member is built. Each is on the same file system as its final directory. */
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
@@ -13,13 +13,13 @@ import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from './wal.ts';
 
 export interface Staging {
   readonly place: Place;
-  /** `temporaryName()`: identifies this process. */
+  /** The `temporaryName()` that identifies this process. */
   readonly writer: string;
-  /** Beside the data directory, or in it. */
+  /** The staging directory, next to the data directory or inside it. */
   readonly folder: string;
   readonly data: string;
   readonly database: string;
-  /** Undefined = the WAL is in the data directory. */
+  /** Undefined if the WAL is in the data directory. */
   readonly wal: { readonly folder: string; readonly file: string } | undefined;
 }
 

@@ -7,15 +7,15 @@ import { encodeWal } from './wal.ts';
 const cluster = newCluster(parseInitialCluster('m1=http://a:1'), 't');
 const [member] = cluster.members as [(typeof cluster.members)[number]];
 
-describe('the log of a restored member', () => {
-  test('differs between releases in what they leave out', () => {
+describe('the WAL of a restored member', () => {
+  test('differs between releases in the fields that they omit', () => {
     const [of34, of35, of36, of37] = (['3.4', '3.5', '3.6', '3.7'] as const).map((minor) => encodeWal(member, cluster, minor));
     expect(of36).toEqual(of35);
     expect(of34!.length).toBeLessThan(of35!.length);
     expect(of37).not.toEqual(of36);
   });
 
-  test('consists of frames of a multiple of eight bytes whose length fields lead from one to the next', () => {
+  test('consists of 8-byte-aligned frames whose length fields lead from one frame to the next', () => {
     const wal = encodeWal(member, cluster, '3.6');
     const types: number[] = [];
     for (let at = 0; at < wal.length;) {
@@ -29,7 +29,7 @@ describe('the log of a restored member', () => {
     expect(types).toEqual([4, 1, 5, 2, 3, 5]); // crc, metadata, snapshot 0, one member, hard state, snapshot 1
   });
 
-  test('names the member that it is for', () => {
+  test('identifies its member', () => {
     const two = newCluster(parseInitialCluster('m1=http://a:1,m2=http://b:1'), 't');
     const [first, second] = two.members.map((each) => encodeWal(each, two, '3.5'));
     expect(first).not.toEqual(second);
@@ -38,7 +38,7 @@ describe('the log of a restored member', () => {
 });
 
 describe('the .snap file', () => {
-  test('is named after term and index and holds all members', () => {
+  test('is named after term and index and contains all members', () => {
     const five = newCluster(parseInitialCluster([1, 2, 3, 4, 5].map((n) => `m${n}=http://h${n}:2380`).join(',')), 't');
     expect(snapFileName(five)).toBe('0000000000000001-0000000000000005.snap');
     const text = encodeSnap(five, '3.6').toString('latin1');
@@ -47,7 +47,7 @@ describe('the .snap file', () => {
 });
 
 describe('JSON as Go writes it', () => {
-  test('keeps all digits of an id', () => {
+  test('keeps all digits of an ID', () => {
     expect(memberJson({ id: 18_446_744_073_709_551_557n, name: 'm', peerUrls: ['http://a:1', 'http://b:1'] }).toString()).toBe(
       '{"id":18446744073709551557,"peerURLs":["http://a:1","http://b:1"],"name":"m"}',
     );

@@ -18,11 +18,11 @@ export const WAL_FILE_BYTES = 64_000_000;
 /** Sequence number and index of the first entry, both 0, in hex. */
 export const WAL_FILE_NAME = `${'0'.repeat(16)}-${'0'.repeat(16)}.wal`;
 
-/** Differences between the releases. Each release also reads the forms of the others. */
+/** Differences between the etcd releases. Each release also reads the formats of the others. */
 interface Form {
   /** The snapshot record has a ConfState since 3.5. */
   readonly confStateInWal: boolean;
-  /** The protobuf library of 3.7 leaves out unset fields. Earlier ones write ConfChange.ID = 0 and ConfState.auto_leave = false. */
+  /** The protobuf library of 3.7 omits unset fields. Earlier releases write ConfChange.ID = 0 and ConfState.auto_leave = false. */
   readonly unsetFields: boolean;
 }
 
@@ -73,7 +73,7 @@ export function encodeWal(member: NewMember, cluster: NewCluster, minor: EtcdMin
   return Buffer.concat(frames);
 }
 
-/** The CRC in a record covers the data of all records so far, so one encoder makes the records of a file in their order. */
+/** The CRC in a record covers the data of all records so far, so one encoder must produce all records of a file, in order. */
 export function recordEncoder(): (type: number, data?: Buffer) => Buffer {
   let crc = 0;
   return (type, data) => {
