@@ -7,7 +7,7 @@ import { RULES } from './planner/types.ts';
 
 const page = readFileSync(new URL('../../docs/maintenance.md', import.meta.url), 'utf8');
 
-/** The cells of all tables below this heading, without the header rows. */
+/** Returns the cells of all tables under this heading, without the header rows. */
 function rowsUnder(heading: string): string[][] {
   const section = page.split(/^## /m).find((text) => text.startsWith(`${heading}\n`)) ?? '';
   return section
@@ -21,7 +21,7 @@ function rowsUnder(heading: string): string[][] {
     );
 }
 
-test('wherever a command against NOSPACE is named, it is one that the elected daemon does not block', () => {
+test('every documented NOSPACE recovery command is one that the active daemon does not block', () => {
   const [readme, restore] = ['../../README.md', '../../docs/restore.md'].map((path) =>
     readFileSync(new URL(path, import.meta.url), 'utf8'),
   );
@@ -33,7 +33,7 @@ test('wherever a command against NOSPACE is named, it is one that the elected da
 });
 
 describe('docs/maintenance.md', () => {
-  test('explains every rule once, with its reason and, where a person must act, what to do', () => {
+  test('explains every rule once, with its reason and, if an operator must act, the action to take', () => {
     const rows = rowsUnder('Rules');
     expect(new Set(rows.map(([rule]) => rule))).toEqual(new Set(Object.keys(RULES).map((rule) => `\`${rule}\``)));
     expect(rows).toHaveLength(Object.keys(RULES).length);

@@ -6,11 +6,11 @@ import { policyOf } from './maintain.ts';
 const load = (flags: Record<string, unknown> = {}, env: Record<string, string> = {}) =>
   Object.values(loadConfig({ flags: { endpoints: 'http://127.0.0.1:1', ...flags }, env }).config.clusters)[0]!.maintenance;
 
-test('the tests of the planner use the defaults of the configuration', () => {
+test('the planner tests use the configuration defaults', () => {
   expect(policyOf(load(), false)).toMatchObject(POLICY);
 });
 
-test('the daemon obeys the configuration and its flags during a cure, a command only its own flags', () => {
+test('during NOSPACE recovery, the daemon obeys the configuration and its flags, and a command obeys only its own flags', () => {
   const configured = load({}, { ETCD_WARDEN_EMERGENCY_KEEP_REVISIONS: '10000', ETCD_WARDEN_SETTLE: '30s' });
   expect(policyOf(configured, false).binding).toEqual({ emergencyKeep: true, allowSingleMember: false, settle: true });
   expect(policyOf(configured, true).binding).toEqual(POLICY.binding);
@@ -22,7 +22,7 @@ test('the daemon obeys the configuration and its flags during a cure, a command 
     });
 });
 
-test('an option in the file counts as set, even with the value of the default', () => {
+test('an option in the file counts as set, even if it has the default value', () => {
   const text =
     'clusters: { main: { endpoints: "http://127.0.0.1:1", maintenance: { allowSingleMember: false } } }\nstores: { disk: { type: local, path: /srv/b } }';
   const files = { read: () => text, stat: () => ({ kind: 'file', mode: 0o600 }) as const };

@@ -23,18 +23,18 @@ import { samplesFile } from './samples.ts';
 import { PACE, type Pace } from './steps/setting.ts';
 import type { RoundResult, Sight } from './types.ts';
 
-/** The lock of a dead process ends after this time, or later if a long freeze is predicted. */
+/** The lock of a dead process expires after this time, or later if a long pause is predicted. */
 const LOCK_TTL_SECONDS = 30;
-/** The lease must outlast the longest freeze, because a frozen leader renews no lease. */
+/** The lease must outlast the longest pause, because a blocked leader does not renew leases. */
 const TTL_FACTOR = 4;
 
 export interface MaintainRequest {
   readonly cluster: string;
-  /** Members are names, ids or endpoints. */
+  /** Members can be given by name, ID or endpoint. */
   readonly work: Work;
-  /** An elected daemon may act without the lock, which etcd refuses under NOSPACE. */
+  /** The active daemon may act without the lock, which etcd does not grant under NOSPACE. */
   readonly elected: boolean;
-  /** A person waits until another process has ended its work. */
+  /** A manually started command waits until another process has finished its work. */
   readonly byHand?: boolean;
 }
 
@@ -44,8 +44,8 @@ export interface Timing {
 }
 
 /**
- * @throws WardenError `usage` for an unknown member, `locked`, `interrupted`, or why the cluster
- *   cannot be seen or locked. All later failures are in the result.
+ * @throws WardenError `usage` for an unknown member, `locked`, `interrupted`, or the reason why the cluster cannot be
+ *   probed or locked. All later failures are reported in the result.
  */
 export async function maintain(
   request: MaintainRequest,
@@ -88,18 +88,18 @@ export async function maintain(
   });
 }
 
-/** What the caller knows already, so that members and stores are not asked twice. */
+/** Data that the caller has already fetched, so that members and stores are not queried twice. */
 export interface Known {
-  /** Seen with reads. */
+  /** This view must come from a probe that included reads. */
   readonly view?: ClusterView;
   readonly catalog?: Promise<Catalog> | undefined;
-  /** Default: as configured. */
+  /** Defaults to the configured access. */
   readonly access?: ClusterAccess;
 }
 
 /**
- * Plans a round without the lock, and changes nothing.
- * @throws WardenError `usage` for an unknown member, or why the cluster cannot be seen
+ * Plans a round without taking the lock or changing anything.
+ * @throws WardenError `usage` for an unknown member, or the reason why the cluster cannot be probed
  */
 export async function previewMaintenance(
   request: MaintainRequest,
@@ -150,7 +150,7 @@ async function withResources<T>(
       now,
       logger,
     });
-    // The live keys are counted once in a round, because that reads the whole database.
+    // Live keys are counted only once per round, because counting reads the whole database.
     let live: Promise<ClusterState['live']> | undefined;
     const look = async (inner: AbortSignal): Promise<Sight> => {
       const { state, notes } = await observer.look(inner);
@@ -176,7 +176,7 @@ async function preview(
   context: JobContext,
   { cluster, look }: RoundResources,
 ): Promise<{ readonly sight: Sight; readonly roundRequest: RoundRequest; readonly policy: Policy; readonly plan: Plan }> {
-  context.progress({ step: 'look', message: 'asking the members' });
+  context.progress({ step: 'look', message: 'probing the members' });
   const since = context.now().getTime();
   const sight = await look(context.signal);
   const roundRequest = roundRequestOf(request.work, sight.state, since);
@@ -184,7 +184,7 @@ async function preview(
   return { sight, roundRequest, policy, plan: plan(sight.state, policy, roundRequest) };
 }
 
-/** @param byHand a person has confirmed the work, so only the flags of this command limit it */
+/** @param byHand an operator has confirmed the work, so only the flags of this command limit it */
 export function policyOf(config: MaintenanceConfig, byHand: boolean): Policy {
   const { emergencyKeep, allowSingleMember, settle } = config.setBy;
   const binds = (setBy: typeof settle): boolean => setBy === 'flag' || (setBy === 'configuration' && !byHand);
@@ -192,7 +192,7 @@ export function policyOf(config: MaintenanceConfig, byHand: boolean): Policy {
   return { ...config, binding };
 }
 
-/** @throws WardenError `locked`, or why etcd does not grant the lock */
+/** @throws WardenError `locked`, or the reason why etcd does not grant the lock */
 async function withLock<T>(
   resources: RoundResources,
   state: ClusterState,

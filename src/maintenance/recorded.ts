@@ -1,4 +1,4 @@
-/** Finds up to which revision the changes of a cluster are recorded: a compaction must not pass it. */
+/** Finds the last revision in a cluster's change log. Compaction must not go past it. */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { changesFolder, readRecordingState } from '../changes/folder.ts';
@@ -7,14 +7,14 @@ import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { withStores } from '../store/stores.ts';
 
-/** A running recorder saves its state more often. */
+/** A running recorder saves its state more often than this. */
 const FRESH_MS = 60_000;
 const PATIENCE_MS = 10_000;
 
 /**
- * Asks the recorder on this machine, or else the stores.
- * @returns 0n if the changes are recorded, but it is unknown how far; undefined if none are recorded
- * @throws only when the signal of the context aborts
+ * Reads the state of the recorder on this host, and falls back to the stores.
+ * @returns 0n if there is a change log but its last revision is unknown; undefined if there is no change log
+ * @throws only when the context's signal aborts
  */
 export async function recordedRevision(cluster: ClusterConfig, context: JobContext): Promise<bigint | undefined> {
   const { config, logger, now, signal } = context;
@@ -39,7 +39,7 @@ export async function recordedRevision(cluster: ClusterConfig, context: JobConte
   }
 }
 
-/** The newest segment tells which history is the present one. */
+/** The newest segment determines which lineage is current. */
 function lastOf(segments: readonly StoredSegment[]): bigint {
   const newest = segments.reduce((a, b) => (b.storedMs > a.storedMs ? b : a));
   return segments.filter(({ lineage }) => lineage === newest.lineage).reduce((last, each) => (each.last > last ? each.last : last), 0n);

@@ -6,7 +6,7 @@ import { silentLogger } from '../telemetry/logger.ts';
 import { product } from '../../test/support/product.ts';
 import { marksOf, timesInStores } from './revision-times.ts';
 
-test('marks of backups and samples are sorted by time, without those of other clusters', () => {
+test('marks from backups and samples are sorted by time, and marks of other clusters are excluded', () => {
   const stored = [
     { clusterId: 'abcd', timeMs: 20, revision: 5n },
     { clusterId: 'beef', timeMs: 21, revision: 900n },
@@ -23,13 +23,13 @@ test('marks of backups and samples are sorted by time, without those of other cl
   expect(marksOf('abcd', stored, samples('beef'))).toEqual([{ timeMs: 20, revision: 5n }]);
 });
 
-test('after the cluster went back, the times of its former revisions do not count', () => {
+test('after a rollback, the times of the discarded revisions are ignored', () => {
   const stored = [10n, 50n, 30n, 60n].map((revision, index) => ({ clusterId: 'abcd', timeMs: index, revision }));
   const none = { clusterId: 'abcd', marks: [], sizes: [] };
   expect(marksOf('abcd', stored, none).map(({ revision }) => revision)).toEqual([10n, 30n, 60n]);
 });
 
-test('maintenance goes on with a warning if the stores cannot be opened', async () => {
+test('maintenance continues with a warning if the stores cannot be opened', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'warden-told-'));
   const subject = product({ folder, cluster: { endpoints: ['http://127.0.0.1:1'] } });
   const context = subject.context({ logger: silentLogger, config: { ...subject.config, stores: {} } });

@@ -1,4 +1,4 @@
-/** Reads from stored backups when the cluster had which revision, and what proofs found. */
+/** Reads revision timestamps and proof results from the stored backups. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { currentGeneration } from '../catalog/generations.ts';
 import { catalogCache, ownCatalog } from '../catalog/load.ts';
@@ -12,19 +12,19 @@ import { proofHistory } from '../verify/proof/history.ts';
 import type { ClusterState, RevisionMark } from './planner/types.ts';
 import type { Samples } from './types.ts';
 
-/** A plan is possible without the stores, so it does not wait longer for them. */
+/** Planning works without the stores, so it waits no longer than this for them. */
 const PATIENCE_MS = 10_000;
 
 export interface StoredTimes {
   readonly marks: readonly (RevisionMark & { readonly clusterId: string })[];
   readonly disagreement: RecordedDifference | 'unknown' | undefined;
   readonly backup: (NonNullable<ClusterState['backup']> & { readonly clusterId: string }) | undefined;
-  /** Warnings. */
+  /** Warnings to show to the user. */
   readonly notes: readonly string[];
 }
 
 /**
- * @param known a catalog that the caller is reading already
+ * @param known a catalog that the caller is already reading
  * @throws only when the signal aborts
  */
 export async function timesInStores(cluster: ClusterConfig, context: JobContext, known?: Promise<Catalog>): Promise<StoredTimes> {
@@ -41,13 +41,13 @@ export async function timesInStores(cluster: ClusterConfig, context: JobContext,
   };
   const giveUp = async (): Promise<never> => {
     await sleep(PATIENCE_MS, undefined, { signal });
-    throw new WardenError('timeout', `the stores did not answer within ${PATIENCE_MS / 1000} s`);
+    throw new WardenError('timeout', `the stores did not respond within ${PATIENCE_MS / 1000} s`);
   };
   try {
     return await Promise.race([read(), giveUp()]);
   } catch (error) {
     context.signal.throwIfAborted();
-    const note = `the times of earlier revisions are unknown, and whether a proof found different data: ${asError(error).message}`;
+    const note = `cannot determine the times of earlier revisions, or whether a proof found different data: ${asError(error).message}`;
     return { ...nothing, notes: [note] };
   } finally {
     stop.abort();
@@ -79,14 +79,14 @@ function newestVerified({ backups }: Catalog, lineage: string | undefined): Stor
   return { clusterId, atMs: found.timeMs, revision: BigInt(revision), noSpace };
 }
 
-/** Marks of this cluster from backups and from the daemon's samples, oldest first. */
+/** Returns this cluster's marks from backups and from the daemon's samples, oldest first. */
 export function marksOf(clusterId: string, stored: StoredTimes['marks'], samples: Samples): RevisionMark[] {
   const own = stored.filter((mark) => mark.clusterId === clusterId).map(({ timeMs, revision }) => ({ timeMs, revision }));
   const sampled = samples.clusterId === clusterId ? samples.marks : [];
   return ofPresentHistory([...own, ...sampled].toSorted((a, b) => a.timeMs - b.timeMs));
 }
 
-/** If the cluster was at a lower revision later, it went back to an earlier state, and has given the revision to other changes. */
+/** A later mark with a lower revision means that the cluster was rolled back and reused revision numbers for different writes. */
 function ofPresentHistory(marks: readonly RevisionMark[]): RevisionMark[] {
   const kept: RevisionMark[] = [];
   for (const mark of marks.toReversed()) if (kept.length === 0 || mark.revision <= kept.at(-1)!.revision) kept.push(mark);

@@ -6,9 +6,9 @@ import { playedCluster, type Played } from '../../test/support/played-cluster.ts
 import { runRound } from './round.ts';
 import type { Pace } from './steps/setting.ts';
 
-/** Never answers, until the caller gives up. */
+/** Hangs until the caller aborts. */
 function forever(signal: AbortSignal | undefined): Promise<void> {
-  return new Promise((_, reject) => signal?.addEventListener('abort', () => reject(new WardenError('interrupted', 'given up'))));
+  return new Promise((_, reject) => signal?.addEventListener('abort', () => reject(new WardenError('interrupted', 'aborted'))));
 }
 
 function defragsOf(played: Played): string[] {
@@ -16,7 +16,7 @@ function defragsOf(played: Played): string[] {
 }
 
 describe.concurrent('a successful round', () => {
-  test('freezes the followers one after the other, moves the leader away and freezes it last', async () => {
+  test('defragments the followers one at a time, transfers leadership, and defragments the former leader last', async () => {
     const played = playedCluster();
     let inflight = 0;
     played.onDefrag = async (_, well) => {
@@ -35,18 +35,18 @@ describe.concurrent('a successful round', () => {
     expect(played.notes.map(({ kind }) => kind)).toEqual(['defragmented', 'defragmented', 'defragmented']);
   });
 
-  test('does nothing to a tidy cluster', async () => {
+  test('does nothing to an unfragmented cluster', async () => {
     const played = playedCluster(3, { each: () => ({ dbSize: 20 * MIB, dbSizeInUse: 20 * MIB }) });
     expect(await runRound(played.round())).toMatchObject({ outcome: 'nothing', actions: [] });
     expect(played.notes).toEqual([]);
   });
 
-  test('pauses between two members, and looks at the cluster again afterwards', async () => {
+  test('waits between two members, and probes the cluster again afterwards', async () => {
     const played = playedCluster();
     const round = played.round({ policy: { settleMs: 200 } });
     played.onDefrag = async (_, well) => {
       well();
-      // The leader changes during the pause. The next step must fit the new state.
+      // The leader changes during the settle time. The next step must reflect the new state.
       played.onLook = () => {
         if (!played.progress.some(({ step }) => step === 'settle')) return;
         played.onLook = undefined;
@@ -55,10 +55,10 @@ describe.concurrent('a successful round', () => {
     };
     await runRound(round);
     expect(defragsOf(played)).toEqual(['defrag 2a', 'defrag 1a', 'defrag 3a']);
-    expect(played.progress.some(({ step, message }) => step === 'settle' && message?.includes('1 s to go'))).toBe(true);
+    expect(played.progress.some(({ step, message }) => step === 'settle' && message?.includes('1 s left'))).toBe(true);
   });
 
-  test('waits for obstacles that end by themselves after a step', async () => {
+  test('waits for transient obstacles after a step', async () => {
     const played = playedCluster();
     let looks = 0;
     played.onDefrag = async (id, well) => {
@@ -86,10 +86,10 @@ describe.concurrent('a successful round', () => {
 
 describe.concurrent('a round with an unexpected result', () => {
   test.each([
-    ['an error of the member', new WardenError('etcd-failed', 'no space left on device'), 'surprise', /no space left on device/],
-    ['a missing right', new WardenError('permission-denied', 'root is needed'), 'permission-denied', /root is needed/],
+    ['an error from the member', new WardenError('etcd-failed', 'no space left on device'), 'surprise', /no space left on device/],
+    ['a missing permission', new WardenError('permission-denied', 'root is needed'), 'permission-denied', /root is needed/],
     ['an unexpected error', new TypeError('x is not a function'), 'surprise', /x is not a function/],
-  ])('reports after the freeze: %s', async (_, error, code, message) => {
+  ])('reports the failure after the pause: %s', async (_, error, code, message) => {
     const played = playedCluster();
     played.onDefrag = async () => Promise.reject(error);
     const result = await runRound(played.round());
@@ -98,13 +98,13 @@ describe.concurrent('a round with an unexpected result', () => {
     expect(played.notes).toMatchObject([{ kind: 'failed', rule: code }]);
   });
 
-  test('keeps the lock after a broken connection until the member answers again', async () => {
+  test('keeps the lock after a broken connection until the member responds again', async () => {
     const played = playedCluster();
     played.onDefrag = async (id, well) => {
-      played.change(id, { readMs: undefined, error: 'did not answer within 2000 ms' });
+      played.change(id, { readMs: undefined, error: 'did not respond within 2000 ms' });
       // The member recovers after the progress message about waiting.
       played.onLook = () => {
-        if (!played.progress.some(({ message }) => message?.includes('to answer and to catch up'))) return;
+        if (!played.progress.some(({ message }) => message?.includes('to respond and catch up'))) return;
         well();
         played.change(id, { readMs: 2, error: undefined });
       };
@@ -125,13 +125,13 @@ describe.concurrent('a round with an unexpected result', () => {
     };
     const result = await runRound(played.round({ pace: { alarmMs: 5 } }));
     expect(result.outcome).toBe('done');
-    expect(played.errors).toContain('a defragmentation takes far longer than predicted; maintenance waits for the member');
+    expect(played.errors).toContain('defragmentation is taking much longer than predicted; waiting for the member');
     expect(played.progress.some(({ overdue }) => overdue === true)).toBe(true);
     expect(result.actions[0]).toMatchObject({ action: 'defrag', overdue: true });
     expect(defragsOf(played)).toEqual(['defrag 2a', 'defrag 3a', 'defrag 1a']);
   });
 
-  test('ends the round if the member answers everything but the overdue call', async () => {
+  test('ends the round if the member responds to everything but the overdue call', async () => {
     const played = playedCluster();
     let call: AbortSignal | undefined;
     played.onDefrag = async (_, well, signal) => {
@@ -142,7 +142,7 @@ describe.concurrent('a round with an unexpected result', () => {
     const result = await runRound(played.round({ pace: { alarmMs: 5 } }));
     expect(result).toMatchObject({
       outcome: 'failed',
-      failure: { code: 'surprise', message: expect.stringContaining('never answered') as string },
+      failure: { code: 'surprise', message: expect.stringContaining('never responded') as string },
     });
     expect(defragsOf(played)).toHaveLength(1);
     // No timer keeps the process alive.
@@ -167,28 +167,28 @@ describe.concurrent('a round with an unexpected result', () => {
     expect(frozen).toBe(false);
   });
 
-  test('gives up a member that was killed during the freeze', async () => {
+  test('gives up on a member that was killed during defragmentation', async () => {
     const played = playedCluster();
     played.onDefrag = async (id) => {
       played.change(id, { reachable: false, readMs: undefined, endpoint: '', error: 'connect ECONNREFUSED 127.0.0.1:2379' });
       return Promise.reject(new WardenError('unreachable', 'read ECONNRESET'));
     };
     const result = await runRound(played.round({ pace: { deadMs: 5 } }));
-    expect(result.failure?.message).toMatch(/m\d does not run any more: connect ECONNREFUSED/);
+    expect(result.failure?.message).toMatch(/m\d is no longer running: connect ECONNREFUSED/);
     expect(played.notes).toMatchObject([{ kind: 'ended', member: '2a' }, { kind: 'failed' }]);
   });
 
-  test('gives up a dead member even if a proxy keeps the call open', async () => {
+  test('gives up on a dead member even if a proxy keeps the call open', async () => {
     const played = playedCluster();
     played.onDefrag = async (id, _well, signal) => {
       played.change(id, { reachable: false, readMs: undefined, error: 'no connection to http://10.0.0.2:2379 within 2000 ms' });
       await forever(signal);
     };
     const result = await runRound(played.round({ pace: { alarmMs: 5, deadMs: 5 } }));
-    expect(result.failure?.message).toMatch(/m2 does not run any more: no connection to/);
+    expect(result.failure?.message).toMatch(/m2 is no longer running: no connection to/);
   });
 
-  test('waits for a cluster of one member, which answers no look meanwhile', async () => {
+  test('waits for a single-member cluster, which fails every probe in the meantime', async () => {
     const played = playedCluster(1);
     let dead = false;
     played.onLook = () => {
@@ -207,7 +207,7 @@ describe.concurrent('a round with an unexpected result', () => {
     expect(dead).toBe(false);
   });
 
-  test('a member that answers but does not catch up', async () => {
+  test('fails if a member responds but does not catch up', async () => {
     const played = playedCluster();
     played.onDefrag = async (id, well) => {
       well();
@@ -217,18 +217,18 @@ describe.concurrent('a round with an unexpected result', () => {
     expect((await runRound(played.round({ pace: { recoverMs: 10 } }))).failure?.message).toContain('has not caught up within');
   });
 
-  test('a member that has not shrunk', async () => {
+  test('fails if the database has not shrunk', async () => {
     const played = playedCluster();
     played.onDefrag = async () => {};
     const result = await runRound(played.round());
     expect(result.failure?.message).toMatch(
-      /defragmentation of m\d should free 19.9 MiB, but its database had 20.0 MiB and now has 20.0 MiB/,
+      /defragmentation of m\d should have freed 19.9 MiB, but its database size was 20.0 MiB and is now 20.0 MiB/,
     );
     expect(defragsOf(played)).toHaveLength(1);
     expect(played.notes).toMatchObject([{ kind: 'failed' }]);
   });
 
-  test('CORRUPT that is raised meanwhile', async () => {
+  test('fails if CORRUPT is raised during defragmentation', async () => {
     const played = playedCluster();
     played.onDefrag = async (_, well) => {
       well();
@@ -237,7 +237,7 @@ describe.concurrent('a round with an unexpected result', () => {
     expect((await runRound(played.round())).failure?.message).toContain('CORRUPT');
   });
 
-  test('reports a frozen member that becomes the leader, and waits for it', async () => {
+  test('reports a member that becomes the leader during its defragmentation, and waits for it', async () => {
     const played = playedCluster();
     played.onDefrag = async (id, well) => {
       played.lead(id);
@@ -245,26 +245,26 @@ describe.concurrent('a round with an unexpected result', () => {
       well();
     };
     await runRound(played.round());
-    expect(played.errors).toContain('the member that is being defragmented leads, or there is no leader');
+    expect(played.errors).toContain('the member being defragmented is the leader, or there is no leader');
   });
 
   test.each([
-    ['refuses', async (): Promise<void> => Promise.reject(new WardenError('timeout', 'no answer'))],
-    ['agrees, but stays the leader', async (): Promise<void> => {}],
+    ['refuses', async (): Promise<void> => Promise.reject(new WardenError('timeout', 'no response'))],
+    ['accepts the transfer but remains the leader', async (): Promise<void> => {}],
   ])('does not defragment a leader that %s', async (_, onMove) => {
     const played = playedCluster();
     played.onMove = onMove;
     const result = await runRound(played.round({ pace: { leaderMs: 10 } }));
     expect(result).toMatchObject({ outcome: 'failed', failure: { code: 'surprise' } });
-    expect(result.failure?.message).toMatch(/m\d should lead, but after [\d.]+ s m1 leads/);
+    expect(result.failure?.message).toMatch(/cannot transfer leadership to m\d: after [\d.]+ s m1 is still the leader/);
     expect(defragsOf(played)).not.toContain('defrag 1a');
   });
 
   test.each([
-    ['first', new WardenError('refused', 'm1 does not lead')],
-    ['at the same time', new WardenError('timeout', 'm1 did not hand over')],
+    ['first', new WardenError('refused', 'm1 is not the leader')],
+    ['at the same time', new WardenError('timeout', 'm1 did not transfer leadership')],
     ['right afterwards', undefined],
-  ])('plans again if another process moves the leadership to a third member %s', async (_, answer) => {
+  ])('replans if another process transfers leadership to a third member %s', async (_, answer) => {
     const played = playedCluster();
     played.onMove = async (to) => {
       played.onMove = undefined;
@@ -276,7 +276,7 @@ describe.concurrent('a round with an unexpected result', () => {
     expect(result.actions.map(({ action }) => action)).toEqual(['defrag', 'defrag', 'defrag']);
   });
 
-  test('plans again if the member has just become the leader', async () => {
+  test('replans if the member has just become the leader', async () => {
     const played = playedCluster();
     let moved = false;
     played.onStatus = (id) => {
@@ -287,11 +287,11 @@ describe.concurrent('a round with an unexpected result', () => {
     const result = await runRound(played.round());
     expect(result.outcome).toBe('done');
     expect(defragsOf(played)).toHaveLength(3);
-    // m2 was chosen, but became the leader meanwhile. So it is defragmented last.
+    // m2 was chosen but then became the leader, so it is defragmented last.
     expect(defragsOf(played).at(-1)).toBe('defrag 2a');
   });
 
-  test('ends if the cluster changes all the time', async () => {
+  test('fails if the cluster keeps changing', async () => {
     const played = playedCluster();
     played.onStatus = (id) => played.lead(id);
     const result = await runRound(played.round());
@@ -302,7 +302,7 @@ describe.concurrent('a round with an unexpected result', () => {
     expect(played.calls.filter((call) => call.startsWith('defrag'))).toEqual([]);
   });
 
-  test('freezes no member if the address leads to another one', async () => {
+  test('defragments no member if its endpoint reaches a different member', async () => {
     const played = playedCluster();
     const { clusterId } = played.state;
     played.onStatus = () => {
@@ -311,11 +311,11 @@ describe.concurrent('a round with an unexpected result', () => {
     played.onLook = () => {
       played.state = { ...played.state, clusterId };
     };
-    expect((await runRound(played.round())).failure?.message).toContain('leads to another member');
+    expect((await runRound(played.round())).failure?.message).toContain('reaches a different member');
     expect(played.calls).toEqual([]);
   });
 
-  test('ends before the next step if the lock is lost, without a pause for later rounds', async () => {
+  test('stops before the next step if the lock is lost, without a backoff for later rounds', async () => {
     const played = playedCluster();
     let asked = 0;
     played.confirm = async () => {
@@ -327,17 +327,17 @@ describe.concurrent('a round with an unexpected result', () => {
     expect(played.notes.map(({ kind }) => kind)).toEqual(['defragmented']);
   });
 
-  test('throws the error of the first look', async () => {
+  test('throws the error of the first probe', async () => {
     const played = playedCluster();
     played.onLook = () => {
-      throw new WardenError('unreachable', 'no member answers');
+      throw new WardenError('unreachable', 'no member responds');
     };
     await expect(runRound(played.round())).rejects.toMatchObject({ code: 'unreachable' });
   });
 });
 
 describe.concurrent('an aborted round', () => {
-  test('during a freeze tells that the member stays frozen, and begins no other step', async () => {
+  test('reports that a running defragmentation continues, and starts no other step', async () => {
     const played = playedCluster();
     const stop = new AbortController();
     played.onDefrag = async (_, _well, signal) => {
@@ -346,13 +346,13 @@ describe.concurrent('an aborted round', () => {
     };
     await expect(runRound(played.round({}, stop.signal))).rejects.toMatchObject({
       code: 'interrupted',
-      message: expect.stringContaining('which goes on') as string,
+      message: expect.stringContaining('which continues') as string,
     });
     expect(played.calls).toHaveLength(1);
     expect(played.notes).toEqual([]);
   });
 
-  test('during a pause ends the round at once', async () => {
+  test('ends immediately during the settle time', async () => {
     const played = playedCluster();
     const stop = new AbortController();
     const round = played.round({ policy: { settleMs: 3_600_000 } }, stop.signal);
@@ -390,8 +390,7 @@ describe.concurrent('a compaction', () => {
     const result = await runRound(round(played));
     expect(result).toMatchObject({ outcome: 'done', actions: [{ action: 'compact', revision: '4990' }] });
     expect(waited).toBe(true);
-    // The last three revisions are compacted one by one. Each compaction is a commit, which updates
-    // the bytes in use.
+    // The last three revisions are compacted one at a time. Each compaction is a commit, which updates the bytes in use.
     expect(played.calls).toEqual(['compact 4987', 'compact 4988', 'compact 4989', 'compact 4990']);
     expect(played.notes).toMatchObject([{ kind: 'compacted', revision: 4990n }]);
   });
@@ -416,14 +415,14 @@ describe.concurrent('a compaction', () => {
     expect(order.indexOf('cluster 4988')).toBe(4);
   });
 
-  test('compacts fewer than three revisions one by one, and tells their number', async () => {
+  test('compacts fewer than three revisions one at a time, and reports their number', async () => {
     const played = playedCluster(3, { revision: 5000n, compactRevision: 4988n });
     const result = await runRound(round(played));
     expect(played.calls).toEqual(['compact 4989', 'compact 4990']);
     expect(result.actions[0]?.message).toMatch(/^compacted up to revision 4990: removed 2 revisions, /);
   });
 
-  test('waits for falling sizes if a member cannot be asked', async () => {
+  test('waits for sizes to stop falling if a member cannot be queried', async () => {
     const played = withHistory();
     played.change('2a', { dbSizeInUse: 19 * MIB });
     let falling = 0;
@@ -449,7 +448,7 @@ describe.concurrent('a compaction', () => {
     expect((await runRound(round(played, { compactMs: 5 }))).failure?.message).toMatch(/^m3 had not finished compacting/);
   });
 
-  test('succeeds after a late answer if the cluster is compacted', async () => {
+  test('succeeds after a timeout if the cluster is compacted', async () => {
     const played = withHistory();
     played.onCompact = async (_, well) => {
       well();
@@ -458,7 +457,7 @@ describe.concurrent('a compaction', () => {
     expect(await runRound(round(played))).toMatchObject({ outcome: 'done' });
   });
 
-  test('fails after a lost answer if the cluster is not compacted, or this is unknown', async () => {
+  test('fails after a lost response if the cluster is not compacted, or its compacted revision is unknown', async () => {
     for (const compactRevision of [100n, undefined]) {
       const played = withHistory();
       played.onCompact = async () => {
@@ -469,21 +468,21 @@ describe.concurrent('a compaction', () => {
     }
   });
 
-  test('fails with permission-denied, which delays no daemon if a person has started the round', async () => {
+  test('fails with permission-denied, without a backoff for the daemon if an operator started the round', async () => {
     const played = withHistory();
     played.onCompact = async () => Promise.reject(new WardenError('permission-denied', 'root is needed'));
     expect((await runRound(round(played))).failure).toMatchObject({ code: 'permission-denied' });
     expect(played.notes).toEqual([]);
   });
 
-  test('waits for a compaction of another program', async () => {
+  test('waits for a compaction by another client', async () => {
     const played = withHistory();
     let looks = 0;
     played.onCompact = async (_, well) => {
       well();
       return 'already';
     };
-    // Another program compacts further than this round.
+    // Another client compacts further than this round.
     played.onLook = () => {
       looks++;
       played.change('2a', { compacting: played.notes.length > 0 && looks < 12 });
@@ -493,7 +492,7 @@ describe.concurrent('a compaction', () => {
   });
 });
 
-describe.concurrent('the cure of NOSPACE', () => {
+describe.concurrent('NOSPACE recovery', () => {
   const cured = (members: Partial<Parameters<typeof fullCluster>[1]> = {}): Played => {
     const played = playedCluster();
     const each = { dbSize: 101 * MIB, dbSizeInUse: 100_000, quota: { bytes: 100 * MIB, source: 'status' } } as const;
@@ -501,7 +500,7 @@ describe.concurrent('the cure of NOSPACE', () => {
     return played;
   };
 
-  test('compacts, defragments every member, disarms by member id, and proves it by a put', async () => {
+  test('compacts, defragments every member, disarms by member ID, and verifies the result with a put', async () => {
     const played = cured();
     expect(await runRound(played.round())).toMatchObject({ outcome: 'done' });
     const kinds = played.calls.map((call) => call.split(' ')[0]);
@@ -510,9 +509,9 @@ describe.concurrent('the cure of NOSPACE', () => {
     expect(played.notes.map(({ kind }) => kind)).toEqual(['compacted', 'defragmented', 'defragmented', 'defragmented', 'disarmed']);
   });
 
-  test('pauses between two members only if a person has configured it, because the cluster accepts no writes', async () => {
+  test('waits between two members only if a settle time is configured, because the cluster rejects writes', async () => {
     const hour = 3_600_000;
-    // The second one was compacted by hand before.
+    // The second cluster was already compacted manually.
     for (const compactRevision of [4_900n, 50_000n]) {
       const played = cured({ compactRevision });
       expect(await runRound(played.round({ policy: { settleMs: hour } }))).toMatchObject({ outcome: 'done' });
@@ -529,7 +528,7 @@ describe.concurrent('the cure of NOSPACE', () => {
     expect(defragsOf(bound)).toHaveLength(1);
   });
 
-  test('goes on only when every voter answers a linearizable read again and names the same leader', async () => {
+  test('continues only when every voter serves a linearizable read again and reports the same leader', async () => {
     const played = cured();
     let looks = 0;
     played.onDefrag = async (id, well) => {
@@ -545,13 +544,13 @@ describe.concurrent('the cure of NOSPACE', () => {
     expect(looks).toBeGreaterThan(4);
   });
 
-  test('waits for a member that another process has frozen, looks again, and goes on with the next one', async () => {
+  test('waits for a member that another process is defragmenting, probes again, and continues with the next member', async () => {
     for (const metrics of [true, false]) {
       const played = cured();
       const { gauges } = played.state.members[0]!;
       if (!metrics) for (const id of ['1a', '2a', '3a']) played.change(id, { gauges: undefined });
       let looks = 0;
-      // The other process begins after this round has chosen the same member.
+      // The other process starts after this round has chosen the same member.
       played.onStatus = (id) => {
         if (looks > 0 || id !== '2a') return;
         looks = 1;
@@ -561,7 +560,7 @@ describe.concurrent('the cure of NOSPACE', () => {
           readMs: undefined,
           gauges: metrics ? { ...gauges!, defragInflight: true } : undefined,
         });
-        throw new WardenError('timeout', 'Status did not answer');
+        throw new WardenError('timeout', 'Status timed out');
       };
       played.onLook = () => {
         if (looks > 0 && ++looks === 30)
@@ -573,7 +572,7 @@ describe.concurrent('the cure of NOSPACE', () => {
     }
   });
 
-  test('goes on if another process has just moved the leader, and ends when that one has disarmed NOSPACE', async () => {
+  test('continues if another process has just transferred leadership, and ends when that process has disarmed NOSPACE', async () => {
     const played = cured();
     played.onMove = async (to) => {
       played.lead(to);
@@ -590,7 +589,7 @@ describe.concurrent('the cure of NOSPACE', () => {
     expect(defragsOf(other)).toHaveLength(1);
   });
 
-  test('waits from the start for temporary obstacles, such as an election', async () => {
+  test('waits for transient obstacles, such as an election, even before the first step', async () => {
     const played = cured();
     played.lead('');
     let looks = 0;
@@ -600,7 +599,7 @@ describe.concurrent('the cure of NOSPACE', () => {
     expect(await runRound(played.round())).toMatchObject({ outcome: 'done' });
   });
 
-  test('waits for the reader of a snapshot, and then compacts', async () => {
+  test('waits for a snapshot reader, and then compacts', async () => {
     const played = cured();
     const gauges = played.state.members[1]!.gauges!;
     played.change('2a', { gauges: { ...gauges, snapshotStreams: 1 } });
@@ -614,7 +613,7 @@ describe.concurrent('the cure of NOSPACE', () => {
     expect(result.outcome).toBe('done');
   });
 
-  test('goes on without a member whose snapshot reader never ends', async () => {
+  test('continues without a member whose snapshot reader never finishes', async () => {
     const played = cured();
     const gauges = played.state.members[1]!.gauges!;
     played.change('2a', { gauges: { ...gauges, snapshotStreams: 1 } });
@@ -629,11 +628,11 @@ describe.concurrent('the cure of NOSPACE', () => {
     expect(result.plan.refusals.some(({ rule, member }) => rule === 'foreign-snapshot' && member === 'm2')).toBe(true);
   });
 
-  test('fails if NOSPACE is armed again at once, and waits an hour before the next disarming', async () => {
+  test('fails if NOSPACE is raised again immediately, and waits an hour before the next disarm', async () => {
     const played = cured();
     played.onDisarm = async () => {};
     const result = await runRound(played.round());
-    expect(result.failure?.message).toContain('armed NOSPACE of m1 again');
+    expect(result.failure?.message).toContain('raised NOSPACE again for m1');
     expect(played.notes.slice(-2).map(({ kind }) => kind)).toEqual(['disarmed', 'failed']);
     expect(played.calls.filter((call) => call.startsWith('disarm'))).toHaveLength(1);
   });
@@ -641,13 +640,13 @@ describe.concurrent('the cure of NOSPACE', () => {
   test.each([
     ['no-space', 'surprise'],
     ['permission-denied', 'permission-denied'],
-  ] as const)('a put that is refused with %s ends as %s', async (refusal, code) => {
+  ] as const)('a put that is rejected with %s fails the round with %s', async (refusal, code) => {
     const played = cured();
     played.onPut = async () => Promise.reject(new WardenError(refusal, 'refused'));
     expect((await runRound(played.round())).failure?.code).toBe(code);
   });
 
-  test('disarms the alarm of a removed member by its id, without a test write', async () => {
+  test('disarms the alarm of a removed member by its ID, without a test write', async () => {
     const played = cured({ alarms: [{ type: 'NOSPACE', memberId: 'dead' }] });
     played.state = { ...played.state, members: played.state.members.map((member) => ({ ...member, dbSize: 100_000 })) };
     const result = await runRound(played.round({ request: { ...DISARM, since: played.state.nowMs } }));

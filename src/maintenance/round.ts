@@ -1,7 +1,7 @@
 /**
- * One round of maintenance: look at the cluster, plan, take one step, and look again. Each step may
- * change the cluster, so every plan is used for one step only. The round ends when nothing is left
- * to do, when a rule refuses, or when a step has an unexpected result.
+ * One round of maintenance: probe the cluster, plan, run one step, and probe again. Each step may change the cluster,
+ * so every plan is used for one step only. The round ends when nothing is left to do, when a rule refuses, or when a
+ * step has an unexpected result.
  */
 import { errorDetails } from '../errors.ts';
 import type { ClusterLock } from '../etcd/cluster-lock.ts';
@@ -25,11 +25,11 @@ export interface RoundOptions {
   readonly setting: Omit<StepSetting, 'note'>;
 }
 
-/** A cure of seven members takes sixteen. */
+/** NOSPACE recovery of seven members takes sixteen actions. */
 const MOST_ACTIONS = 64;
-/** How often the cluster may change between a plan and its step. */
+/** How many times the cluster may change between a plan and its step. */
 const MOST_STALE = 5;
-/** These refusals end by themselves soon after a step, for example when an election ends. */
+/** These refusals clear automatically soon after a step, for example when an election finishes. */
 const PASSING: ReadonlySet<Rule> = new Set([
   'leader-unclear',
   'no-quorum',
@@ -43,15 +43,15 @@ const PASSING: ReadonlySet<Rule> = new Set([
   'compacting',
 ]);
 
-/** A foreign defragmentation is waited for as long as one of ours, before it counts as overdue. */
+/** The round waits as long for another process's defragmentation as for its own before it considers it overdue. */
 const OVERDUE_FACTOR = 3;
 
-/** Under NOSPACE, a round is worth it if an obstacle will end by itself soon. */
+/** Under NOSPACE, a round is worth starting if an obstacle will soon clear automatically. */
 export function mayPass(made: Plan): boolean {
   return made.noSpace && hasPassingObstacle(made);
 }
 
-/** @throws WardenError `interrupted`, or the error of the first look */
+/** @throws WardenError `interrupted`, or the error of the first probe */
 export async function runRound(options: RoundOptions): Promise<RoundResult> {
   const { setting, policy, request, cluster, record } = options;
   const { signal, events, pace } = setting;
@@ -59,7 +59,7 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
   let last: Plan | undefined;
   let stale = 0;
   let elsewhere = 0;
-  /** These two are times of performance.now(). */
+  /** Both deadlines are performance.now() timestamps. */
   let restUntil = 0;
   let patientUntil = 0;
   let thawedBy: number | undefined;
@@ -68,12 +68,12 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
       signal.throwIfAborted();
       const sight = await lookAt(options);
       const now = plan(sight.state, policy, request);
-      // Before the first step, only a cure waits for obstacles.
+      // Before the first step, only NOSPACE recovery waits for obstacles to clear.
       if (last === undefined && now.noSpace) patientUntil = performance.now() + pace.patienceMs;
       const isCuredElsewhere = last?.noSpace === true && !now.noSpace && !actions.some((done) => done.action === 'disarm');
       last = now;
       if (isCuredElsewhere) {
-        // So this round does not defragment again what the other process has finished.
+        // Record the disarm, so that this round does not repeat the other process's defragmentations.
         await record.note({ kind: 'disarmed', atMs: setting.now().getTime() }, signal);
         continue;
       }
@@ -92,11 +92,11 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
         const outcome = !now.complete ? 'refused' : actions.length > 0 ? 'done' : 'nothing';
         if (outcome === 'done' && record.current().failure !== undefined)
           await record.note({ kind: 'recovered', atMs: setting.now().getTime() }, signal);
-        events.logger.info({ outcome, actions: actions.length, why: refusals[0]?.message }, 'the round is over');
+        events.logger.info({ outcome, actions: actions.length, why: refusals[0]?.message }, 'the maintenance round finished');
         return { cluster, outcome, actions, plan: now, failure: undefined };
       }
       if (actions.length >= MOST_ACTIONS)
-        throw surprise(`the round is not finished after ${actions.length} steps`, 'report this with the output of `etcd-warden status`');
+        throw surprise(`the round has not finished after ${actions.length} steps`, 'report this with the output of `etcd-warden status`');
       const restMs = restUntil - performance.now();
       if (restMs > 0 && touchesMember(action)) {
         await settle(restMs, 'letting the members settle', setting);
@@ -112,13 +112,16 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
         if (touchesMember(action)) restUntil = performance.now() + restMsOf(noSpace, policy);
         continue;
       }
-      events.logger.warn({ action: action.kind, reason: outcome.stale }, 'the cluster has changed since the plan; planning again');
+      events.logger.warn({ action: action.kind, reason: outcome.stale }, 'the cluster changed after the step was planned; replanning');
       if (outcome.elsewhere === true ? ++elsewhere >= MOST_ACTIONS : ++stale >= MOST_STALE)
-        throw surprise(`the cluster changed ${stale} times between a plan and its step: ${outcome.stale}`, 'wait until it is quiet');
+        throw surprise(
+          `the cluster changed ${stale} times between planning a step and running it: ${outcome.stale}`,
+          'retry when the cluster is stable',
+        );
     }
   } catch (error) {
     const failure = errorDetails(error);
-    // The message of an interrupted step says what goes on in the cluster.
+    // The error of an interrupted step explains what is still running in the cluster.
     if (failure.code === 'interrupted' || last === undefined) throw error;
     signal.throwIfAborted();
     return await failed(options, last, actions, failure);
@@ -140,14 +143,14 @@ async function carryOut(action: Action, sight: Sight, options: RoundOptions): Pr
     case 'move-leader':
       return moveLeader(action, sight.state, setting);
     case 'defrag': {
-      // The last plan before a freeze must still choose this member.
+      // Replan immediately before the pause: the plan must still choose this member.
       const { state } = await lookAt(options);
       const { action: again, frozenElsewhere } = plan(state, policy, request);
       if (again?.kind === 'defrag' && again.member === action.member && again.leads === action.leads)
         return defragment(again, state, setting);
       const sizeIn = ({ members }: ClusterState): number => members.find(({ id }) => id === action.member)?.dbSize ?? 0;
       const elsewhere = frozenElsewhere === true || sizeIn(state) < sizeIn(sight.state);
-      return { stale: `the plan no longer begins with ${nameOf(state, action.member)}`, elsewhere };
+      return { stale: `the plan no longer starts with ${nameOf(state, action.member)}`, elsewhere };
     }
     case 'disarm':
       return disarm(action, sight.state, setting);
@@ -155,7 +158,7 @@ async function carryOut(action: Action, sight: Sight, options: RoundOptions): Pr
 }
 
 async function lookAt({ setting }: RoundOptions): Promise<Sight> {
-  setting.events.progress({ step: 'look', message: 'asking the members' });
+  setting.events.progress({ step: 'look', message: 'probing the members' });
   return setting.look(setting.signal);
 }
 
@@ -163,12 +166,12 @@ function hasPassingObstacle({ complete, refusals, frozenElsewhere }: Plan): bool
   return !complete && (frozenElsewhere === true || refusals.some(({ rule }) => PASSING.has(rule)));
 }
 
-/** The rest before the next member. While the cluster accepts no writes, only a configured one counts. */
+/** Returns the settle time before the next member. While the cluster rejects writes, only an explicitly configured settle time applies. */
 function restMsOf(noSpace: boolean, { binding, settleMs }: Pick<Policy, 'binding' | 'settleMs'>): number {
   return noSpace && !binding.settle ? 0 : settleMs;
 }
 
-/** For how long a round rests in total, at least. */
+/** Returns the minimum total settle time of a round. */
 export function restsOf({ steps, noSpace }: Pick<Plan, 'steps' | 'noSpace'>, policy: Parameters<typeof restMsOf>[1]): number {
   return Math.max(0, steps.filter(({ action }) => touchesMember(action)).length - 1) * restMsOf(noSpace, policy);
 }
@@ -183,9 +186,11 @@ async function failed(
   actions: readonly ActionResult[],
   { code, message, hint }: ReturnType<typeof errorDetails>,
 ): Promise<RoundResult> {
-  setting.events.logger.error({ code, reason: message, actions: actions.length, error: { code, message, hint } }, 'the round failed');
-  // A lost lock, or a user without a role, says nothing about the cluster. So the daemon does not
-  // pause longer for it.
+  setting.events.logger.error(
+    { code, reason: message, actions: actions.length, error: { code, message, hint } },
+    'the maintenance round failed',
+  );
+  // A lost lock or a missing role does not indicate a cluster problem, so it does not extend the daemon's backoff.
   if (code !== 'locked' && !(code === 'permission-denied' && request.kind !== 'routine'))
     await record.note({ kind: 'failed', atMs: setting.now().getTime(), rule: code, reason: message }, setting.signal);
   return { cluster, outcome: 'failed', actions, plan: last, failure: { code, message, hint } };

@@ -14,7 +14,7 @@ function sample(afterMs: number, revision: number, part: Partial<Sample> = {}): 
   return { timeMs: START + afterMs, clusterId: 'abc', revision: BigInt(revision), sizes, ...part };
 }
 
-/** One sample every ten minutes, each with a hundred new revisions. */
+/** Builds one sample every ten minutes, each with a hundred new revisions. */
 function days(count: number) {
   let samples = NO_SAMPLES;
   for (let at = 0; at <= count * 24 * 6; at += 1) samples = withSample(samples, sample(at * 10 * MINUTE, at * 100));
@@ -24,7 +24,7 @@ function days(count: number) {
 const times = (samples: { marks: readonly { timeMs: number }[] }): number[] => samples.marks.map(({ timeMs }) => (timeMs - START) / MINUTE);
 
 describe('samples', () => {
-  test('contain marks of two days, with rising times and revisions', () => {
+  test('contain two days of marks, with increasing times and revisions', () => {
     const { marks } = days(5);
     expect(marks).toHaveLength(2 * 24 * 6);
     expect(marks.at(-1)).toEqual({ timeMs: START + 5 * 24 * HOUR, revision: 72_000n });
@@ -34,7 +34,7 @@ describe('samples', () => {
     );
   });
 
-  test('contain all sizes of the last hours, and older ones once an hour', () => {
+  test('contain every size from the last few hours, and one per hour before that', () => {
     const { sizes } = days(5);
     const of = sizes.filter(({ member }) => member === 'm2').map(({ timeMs }) => START + 5 * 24 * HOUR - timeMs);
     expect(of.filter((ageMs) => ageMs < 3 * HOUR)).toHaveLength(18);
@@ -57,7 +57,7 @@ describe('samples', () => {
     expect(samples.sizes).toHaveLength(9);
   });
 
-  test('begin again for another cluster', () => {
+  test('start over for a different cluster', () => {
     const samples = withSample(withSample(NO_SAMPLES, sample(0, 10)), sample(10 * MINUTE, 500, { clusterId: 'def' }));
     expect(samples).toMatchObject({ clusterId: 'def', marks: [{ revision: 500n }] });
     expect(samples.sizes).toHaveLength(3);
@@ -71,12 +71,12 @@ describe('samples', () => {
   });
 });
 
-describe('the file of samples', () => {
+describe('the samples file', () => {
   let folder = '';
   beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'samples-'))));
   afterEach(() => rmSync(folder, { recursive: true }));
 
-  test('can be read as it was written, with 64-bit revisions and members without a quota', async () => {
+  test('round-trips, including 64-bit revisions and members without a quota', async () => {
     const file = samplesFile(folder, 'prod');
     expect(await file.read()).toEqual(NO_SAMPLES);
     const revision = 2n ** 62n + 1n;
@@ -88,7 +88,7 @@ describe('the file of samples', () => {
     expect(statSync(join(folder, 'samples', 'prod.json')).mode & 0o077).toBe(0);
   });
 
-  test('stays small with two days of three members', async () => {
+  test('stays small with two days of samples for three members', async () => {
     const file = samplesFile(folder, 'prod');
     await file.add(sample(0, 1));
     writeFileSync(join(folder, 'samples', 'prod.json'), '{}');
@@ -108,19 +108,19 @@ describe('the file of samples', () => {
   const GOOD = { schema: 1, cluster: 'prod', clusterId: 'abc', marks: [[START, '7']], sizes: [[START, 'm1', 5, 3, 9, 'status']] };
   test.each<[string, unknown]>([
     ['torn', '{"schema":1,"clu'],
-    ['no object', 'null'],
-    ['of a newer version', { ...GOOD, schema: 2 }],
-    ['of another cluster', { ...GOOD, cluster: 'test' }],
-    ['without marks', { ...GOOD, marks: 7 }],
-    ['with an invalid mark', { ...GOOD, marks: [[START, 7]] }],
-    ['with a mark without a row', { ...GOOD, marks: [7] }],
-    ['with an impossible time', { ...GOOD, marks: [[1e300, '7']] }],
-    ['with sizes that are not rows', { ...GOOD, sizes: [7] }],
-    ['with a negative size', { ...GOOD, sizes: [[START, 'm1', -5, 3, 9, 'status']] }],
-    ['with an invalid quota', { ...GOOD, sizes: [[START, 'm1', 5, 3, 'x', 'status']] }],
-    ['with an unknown source', { ...GOOD, sizes: [[START, 'm1', 5, 3, 9, 'guess']] }],
+    ['not an object', 'null'],
+    ['from a newer version', { ...GOOD, schema: 2 }],
+    ['from a different cluster', { ...GOOD, cluster: 'test' }],
+    ['missing its marks', { ...GOOD, marks: 7 }],
+    ['holding an invalid mark', { ...GOOD, marks: [[START, 7]] }],
+    ['holding a mark that is not a row', { ...GOOD, marks: [7] }],
+    ['holding an impossible time', { ...GOOD, marks: [[1e300, '7']] }],
+    ['holding sizes that are not rows', { ...GOOD, sizes: [7] }],
+    ['holding a negative size', { ...GOOD, sizes: [[START, 'm1', -5, 3, 9, 'status']] }],
+    ['holding an invalid quota', { ...GOOD, sizes: [[START, 'm1', 5, 3, 'x', 'status']] }],
+    ['holding an unknown source', { ...GOOD, sizes: [[START, 'm1', 5, 3, 9, 'guess']] }],
     ['far too long', ' '.repeat(1024 * 1024 + 1)],
-  ])('begins again if it is %s', async (_, content) => {
+  ])('starts over if it is %s', async (_, content) => {
     mkdirSync(join(folder, 'samples'));
     const path = join(folder, 'samples', 'prod.json');
     const file = samplesFile(folder, 'prod');

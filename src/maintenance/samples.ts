@@ -1,7 +1,7 @@
 /**
- * The daemon's samples of one cluster, in a small file in the state folder. Revisions with their
- * times let compaction keep history by time, and sizes show how fast members grow. The file is a
- * cache: if it is missing or damaged, the samples begin again.
+ * The daemon's samples of one cluster, kept in a small file in the state directory. Timestamped revisions let
+ * compaction retain history by time, and sizes show how fast members grow. The file is a cache: if it is missing or
+ * damaged, sampling starts over.
  */
 import { join } from 'node:path';
 import { decimal, hexId, integer, list, oneOf, record, text } from '../format/shape.ts';
@@ -11,9 +11,9 @@ import type { Samples } from './types.ts';
 
 export interface Sample {
   readonly timeMs: number;
-  /** Hex. */
+  /** The cluster ID in hex. */
   readonly clusterId: string;
-  /** The newest of all members. */
+  /** The highest revision among all members. */
   readonly revision: bigint;
   readonly sizes: readonly Omit<Samples['sizes'][number], 'timeMs'>[];
 }
@@ -21,7 +21,7 @@ export interface Sample {
 export interface SamplesFile {
   /** Never rejects. */
   read(): Promise<Samples>;
-  /** @throws the error of the file system */
+  /** @throws the file system error */
   add(sample: Sample): Promise<Samples>;
 }
 
@@ -29,20 +29,20 @@ export const NO_SAMPLES: Samples = { clusterId: '', marks: [], sizes: [] };
 
 const SCHEMA = 1;
 const KEPT_MS = 2 * 24 * 60 * 60_000;
-/** Shortest time between two marks. */
+/** The minimum interval between two marks. */
 const APART_MS = 60_000;
-/** Of older sizes, one per hour stays. */
+/** Size samples older than this are thinned to one per hour. */
 const DENSE_MS = 3 * 60 * 60_000;
 const SPARSE_MS = 60 * 60_000;
 /** etcd advises against more than seven members. */
 const MOST_MEMBERS = 16;
-/** Two days with sixteen members take some 150 KB. */
+/** Two days of samples for sixteen members take about 150 KB. */
 const LONGEST_FILE = 1024 * 1024;
 const SOURCES = ['status', 'metrics', 'configured', 'default'] as const;
 
 /**
- * Adds one sample. Times and revisions of the marks always rise. If the revision fell, the cluster
- * was restored, and the old marks are wrong for it. Marks from the future come from a wrong clock.
+ * Adds one sample. The times and revisions of the marks never decrease. If the revision decreased, the cluster was
+ * restored and the old marks no longer apply. Marks in the future come from a wrong clock.
  */
 export function withSample(before: Samples, sample: Sample): Samples {
   const { timeMs, clusterId, revision } = sample;
@@ -77,7 +77,7 @@ export function samplesFile(stateDir: string, cluster: string): SamplesFile {
     read: () => readSamples(path, cluster),
     async add(sample) {
       const samples = withSample(await readSamples(path, cluster), sample);
-      // Without a sync, a power loss costs a few samples at most.
+      // Without fsync, a power loss costs at most a few samples.
       await replaceSmallFile(path, `${JSON.stringify(packed(samples, cluster))}\n`, { synced: false });
       return samples;
     },

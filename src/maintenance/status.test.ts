@@ -19,7 +19,7 @@ function report(samples: Partial<Samples> = {}): MaintenanceReport {
   };
 }
 
-/** Samples of ten hours, in which the member grows by this much per hour. */
+/** Builds ten hours of samples in which the member grows by `perHour` every hour. */
 function growing(member: string, from: number, perHour: number): Samples['sizes'] {
   return Array.from({ length: 11 }, (_, index) => ({
     timeMs: NOW_MS - (10 - index) * HOUR,
@@ -40,7 +40,7 @@ function backups(clusterId: string): readonly Backup[] {
   });
 }
 
-describe('when the quota is reached', () => {
+describe('the time at which the quota is reached', () => {
   test('is predicted from the samples, for the member that reaches it first', () => {
     const sizes = [...growing('1a', 100 * MIB, MIB), ...growing('m2', 100 * MIB, 2 * MIB), ...growing('3a', 100 * MIB, 0)];
     expect(outlookOf(report({ sizes }), { backups: backups('abcd') }, NOW_MS)).toEqual({
@@ -51,7 +51,7 @@ describe('when the quota is reached', () => {
     });
   });
 
-  test('is predicted from the backups if the samples belong to another cluster', () => {
+  test('is predicted from the backups if the samples belong to a different cluster', () => {
     const told = outlookOf(report({ clusterId: 'ef', sizes: growing('1a', 100 * MIB, MIB) }), { backups: backups('abcd') }, NOW_MS);
     expect(told).toMatchObject({ bytesPerDay: MIB, from: 'backups' });
   });

@@ -1,4 +1,4 @@
-/** The part of `status` about maintenance: the next step, and when a member reaches its quota. */
+/** The maintenance section of `status`: the next step, and when a member will reach its quota. */
 import type { Catalog } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
@@ -12,29 +12,29 @@ import type { Samples, Sight } from './types.ts';
 export interface MaintenanceReport {
   readonly sight: Sight;
   readonly plan: Plan;
-  /** Whether the daemon does maintenance by itself. */
+  /** Whether the daemon runs maintenance automatically. */
   readonly enabled: boolean;
-  /** Of a daemon on this machine. */
+  /** The samples taken by a daemon on this host. */
   readonly samples: Samples;
 }
 
-/** When the quota is reached, for the member that reaches it first. */
+/** The quota forecast for the member that will reach its quota first. */
 export interface Outlook {
   readonly member: string;
   /** Negative if the database shrinks. */
   readonly bytesPerDay: number;
-  /** Undefined if it does not grow. */
+  /** Undefined if the database is not growing. */
   readonly reachedMs: number | undefined;
   readonly from: 'samples' | 'backups';
 }
 
 const LONGEST_MS = 30_000;
 
-/** @throws WardenError when no member answers in time */
+/** @throws WardenError when no member responds in time */
 export async function reportMaintenance(cluster: ClusterConfig, context: JobContext, known: Known): Promise<MaintenanceReport> {
   const late = AbortSignal.timeout(LONGEST_MS);
   const signal = AbortSignal.any([context.signal, late]);
-  // The caller reads the stores at the same time, and shows the progress of that.
+  // The caller reads the stores concurrently and shows that progress instead.
   const quiet: JobContext = { ...context, signal, progress: () => undefined };
   try {
     const [{ sight, plan }, samples] = await Promise.all([
@@ -45,16 +45,16 @@ export async function reportMaintenance(cluster: ClusterConfig, context: JobCont
   } catch (error) {
     context.signal.throwIfAborted();
     if (!late.aborted) throw error;
-    throw new WardenError('timeout', `the plan was not finished within ${LONGEST_MS / 1000} s`, { cause: error });
+    throw new WardenError('timeout', `planning did not finish within ${LONGEST_MS / 1000} s`, { cause: error });
   }
 }
 
-/** Backups are rarer than samples, and a forecast needs six of them. */
+/** Backups are less frequent than samples, and a forecast needs six of them. */
 const BACKUPS_OVER_MS = 30 * 24 * 3_600_000;
 
 /**
- * @param catalog without samples, the sizes of backups show the growth
- * @returns undefined if there are too few of both
+ * @param catalog if there are no samples, backup sizes show the growth
+ * @returns undefined if there are too few samples and too few backups
  */
 export function outlookOf(
   { sight, samples }: MaintenanceReport,

@@ -1,9 +1,9 @@
-/** Types that several parts of maintenance share, besides those of the planner. */
+/** Types shared across the maintenance code. The planner has its own types. */
 import type { Action, ClusterState, Plan, Quota, RevisionMark } from './planner/types.ts';
 
 export interface Sight {
   readonly state: ClusterState;
-  /** Warnings. */
+  /** Warnings to show to the user. */
   readonly notes: readonly string[];
 }
 
@@ -11,35 +11,35 @@ export interface ActionResult {
   readonly action: Action['kind'];
   readonly member: string | undefined;
   readonly tookMs: number;
-  /** These four: of a defragmentation. */
+  /** This field and the next three are set only for a defragmentation. */
   readonly beforeBytes?: number;
   readonly afterBytes?: number;
   readonly predictedMs?: number;
-  /** It took longer than a minute, and than three times the predicted time. */
+  /** The step took longer than both a minute and three times the predicted time. */
   readonly overdue?: boolean;
   readonly revision?: string;
   readonly message: string;
 }
 
-/** Times in ms since 1970. */
+/** When each kind of step last ran, in ms since the Unix epoch. */
 export type LastDone = Readonly<Partial<Record<'compact' | 'defrag' | 'disarm', number>>>;
 
 export interface RoundResult {
   readonly cluster: string;
   /**
-   * `done`: all requested steps. `nothing`: no step was due. `refused`: a rule stopped the round.
-   * `failed`: something unexpected did.
+   * `done`: all requested steps ran. `nothing`: no step was due. `refused`: a rule stopped the round. `failed`: an
+   * unexpected result stopped the round.
    */
   readonly outcome: 'done' | 'nothing' | 'refused' | 'failed';
   readonly actions: readonly ActionResult[];
   readonly plan: Plan;
-  /** The last maintenance of the cluster, by any etcd-warden. */
+  /** The last maintenance of the cluster by any etcd-warden process. */
   readonly last?: LastDone;
   readonly failure: { readonly code: string; readonly message: string; readonly hint: string | undefined } | undefined;
 }
 
 export interface Samples {
-  /** Hex; empty if there are no samples. */
+  /** The cluster ID in hex, or empty if there are no samples. */
   readonly clusterId: string;
   /** Oldest first, one every few minutes, for two days at most. */
   readonly marks: readonly RevisionMark[];

@@ -11,12 +11,12 @@ async function called(...answers: string[]) {
   return { error, calls: receiver.heard.length };
 }
 
-test('a call that the service ignores is no heartbeat, although the status is 200', async () => {
+test('a ping that the service ignores is a failure, although the status is 200', async () => {
   const { error, calls } = await called('OK (not found)');
-  expect(error?.message).toMatch(/^127\.0\.0\.1:\d+ ignored the call: not found$/);
+  expect(error?.message).toMatch(/^127\.0\.0\.1:\d+ ignored the ping: not found$/);
   expect(calls).toBe(1);
 });
 
-test('a call beyond the rate limit is repeated', async () => {
+test('a rate-limited ping is retried', async () => {
   expect(await called('OK (rate limited)', 'OK')).toEqual({ error: undefined, calls: 2 });
 });

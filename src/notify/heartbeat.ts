@@ -1,11 +1,11 @@
-/** Calls a monitoring service after a backup. The service warns when the calls stop: https://healthchecks.io/docs/http_api. */
+/** Pings a monitoring service after a backup. The service alerts when the pings stop: https://healthchecks.io/docs/http_api. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Secret } from '../config/types.ts';
 import { asError, WardenError } from '../errors.ts';
 import { post } from './post.ts';
 
 const PAUSES_MS = [1_000, 5_000];
-/** healthchecks.io answers so with status 200 to a call that it ignores. */
+/** healthchecks.io responds with status 200 and this body to a ping that it ignores. */
 const REFUSED = /^\s*OK \((not found|rate limited)\)/i;
 
 /** Never rejects. @returns the error of the last attempt */
@@ -16,12 +16,12 @@ export async function heartbeat(url: Secret, signal: AbortSignal): Promise<Error
       // oxlint-disable-next-line no-await-in-loop
       const { status, body } = await post({ url: address, body: undefined }, signal);
       const { host } = new URL(address);
-      if (status < 200 || status > 299) throw new WardenError('failed', `${host} answered with status ${status}`);
+      if (status < 200 || status > 299) throw new WardenError('failed', `${host} responded with status ${status}`);
       const refusal = REFUSED.exec(body)?.[1]?.toLowerCase();
       if (refusal === undefined) return undefined;
-      const ignored = `${host} ignored the call: ${refusal}`;
+      const ignored = `${host} ignored the ping: ${refusal}`;
       if (refusal === 'not found')
-        return new WardenError('failed', ignored, { hint: 'copy the address of the check again: it may be deleted' });
+        return new WardenError('failed', ignored, { hint: 'copy the ping URL again: the check may have been deleted' });
       throw new WardenError('failed', ignored);
     } catch (error) {
       const pauseMs = PAUSES_MS[attempt];

@@ -17,25 +17,25 @@ const notice = (part: Partial<Notice> = {}): Notice => ({
 const to = { url: 'https://example.org/hook?access_token=abc', secret: undefined, nowMs: NOW };
 
 describe('messages', () => {
-  test('name the cluster, the severity, the problem and its end', () => {
+  test('state the cluster, the severity, the problem, and whether it is resolved', () => {
     const { body } = messageFor('wecom', [notice(), notice({ cluster: undefined, code: 'clock-not-set', resolved: true })], to);
     expect(body).toEqual({
       msgtype: 'text',
       text: {
         content:
-          '[etcd-warden critical] prod: the newest backup is old (too-old)\n[etcd-warden over] the newest backup is old (clock-not-set)',
+          '[etcd-warden critical] prod: the newest backup is old (too-old)\n[etcd-warden resolved] the newest backup is old (clock-not-set)',
       },
     });
   });
 
-  test('tell what to do next, until the problem is over', () => {
-    const steps = [{ title: 'start the etcd of m2', where: 'm2 (10.0.0.2)', commands: ['systemctl start etcd'] }];
+  test('include the next step until the problem is resolved', () => {
+    const steps = [{ title: 'start etcd on m2', where: 'm2 (10.0.0.2)', commands: ['systemctl start etcd'] }];
     const { body } = messageFor('slack', [notice({ steps }), notice({ steps, resolved: true })], to);
     expect(body).toMatchObject({
-      text: expect.stringMatching(/\(too-old\)\. Next: start the etcd of m2, on m2 \(10\.0\.0\.2\): systemctl start etcd\n.*\(too-old\)$/),
+      text: expect.stringMatching(/\(too-old\)\. Next: start etcd on m2, on m2 \(10\.0\.0\.2\): systemctl start etcd\n.*\(too-old\)$/),
     });
     expect(messageFor('webhook', [notice({ steps })], to).body).toMatchObject({
-      notices: [{ steps: [{ title: 'start the etcd of m2', commands: ['systemctl start etcd'], decision: false }] }],
+      notices: [{ steps: [{ title: 'start etcd on m2', commands: ['systemctl start etcd'], decision: false }] }],
     });
   });
 
@@ -44,11 +44,11 @@ describe('messages', () => {
     const sent = JSON.stringify(messageFor(kind, [notice({ text })], to).body);
     expect(sent).not.toMatch(/\\u202e|\\u0007|\u202E/i);
     expect(sent).toContain('=cmd()');
-    // Programs escape the text of JSON themselves.
+    // Clients that consume the JSON escape the text themselves.
     if (kind !== 'webhook' && kind !== 'alertmanager') expect(sent).not.toMatch(/<[!@ab]/);
   });
 
-  test('a thousand problems fit into one message that every robot accepts', () => {
+  test('a thousand problems fit into one notification that every chat bot accepts', () => {
     const many = Array.from({ length: 1000 }, (_, index) => notice({ cluster: `c${index}`, text: 'é'.repeat(50) }));
     const { text } = messageFor('wecom', many, to).body as { text: { content: string } };
     expect(Buffer.byteLength(text.content)).toBeLessThanOrEqual(2048);
@@ -61,7 +61,7 @@ describe('messages', () => {
   test.each([
     ['one long problem', [notice({ text: '<'.repeat(1_900) })]],
     ['many problems', Array.from({ length: 40 }, () => notice({ text: '<'.repeat(60) }))],
-  ])('a text that grows when it is escaped fits as well: %s', (_, notices) => {
+  ])('text that grows when escaped still fits: %s', (_, notices) => {
     const { text } = messageFor('wecom', notices, to).body as { text: { content: string } };
     expect(Buffer.byteLength(text.content)).toBeLessThanOrEqual(2048);
     expect(text.content).toMatch(/( \.\.\.|and \d+ more)$/);
@@ -69,7 +69,7 @@ describe('messages', () => {
     expect(slack.text.replaceAll('&lt;', '')).not.toContain('&');
   });
 
-  test('DingTalk and Feishu messages have the signature that each of them expects', () => {
+  test('DingTalk and Feishu notifications have the signature that each service expects', () => {
     const dingtalk = new URL(messageFor('dingtalk', [notice()], { ...to, secret: 'SEC1' }).url);
     expect(Object.fromEntries(dingtalk.searchParams)).toEqual({
       access_token: 'abc',
@@ -81,12 +81,12 @@ describe('messages', () => {
     expect(body).toMatchObject({ timestamp: seconds, sign: createHmac('sha256', `${seconds}\nkey`).update('').digest('base64') });
   });
 
-  test('an answer with status 200 may contain an error code', () => {
+  test('a response with status 200 may contain an error code', () => {
     expect(rejection('dingtalk', '{"errcode":0,"errmsg":"ok"}')).toBeUndefined();
     expect(rejection('dingtalk', '{"errcode":310000,"errmsg":"sign not match"}')).toBe('code 310000: sign not match');
     expect(rejection('feishu', '{"code":19021,"msg":"sign match fail"}')).toBe('code 19021: sign match fail');
     expect(rejection('feishu', '{"StatusCode":0,"StatusMessage":"success"}')).toBeUndefined();
-    expect(rejection('wecom', '<html>')).toBe('its answer is not JSON');
+    expect(rejection('wecom', '<html>')).toBe('the response is not JSON');
     expect(rejection('wecom', 'null')).toMatch(/^code undefined/);
     expect(rejection('slack', 'ok')).toBeUndefined();
   });

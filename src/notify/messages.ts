@@ -1,4 +1,4 @@
-/** The message format of each receiver, and the meaning of its answer. */
+/** Formats notifications for each kind of receiver, and interprets the receiver's response. */
 import { createHmac } from 'node:crypto';
 import type { Receiver } from '../config/types.ts';
 import { stepJson, stepLine } from '../step.ts';
@@ -7,13 +7,13 @@ import type { Notice } from './types.ts';
 
 /** WeCom accepts 2048 bytes, the others ten times as many. */
 const LONGEST_TEXT = 2_000;
-/** Alertmanager ends an alert that is not repeated within this time. */
+/** Alertmanager resolves an alert that is not resent within this time. */
 export const ALERT_LASTS_MS = 15 * 60_000;
 
 type Escape = Readonly<Record<string, string>>;
 
 const PLAIN: Escape = {};
-/** Chat programs would notify people for `<at …>`, `<@…>` and `<!channel>`. */
+/** Chat services would treat `<at …>`, `<@…>` and `<!channel>` as mentions. */
 const HARMLESS: Escape = { '<': '<\u200b' };
 const FOR_SLACK: Escape = { '&': '&amp;', '<': '&lt;', '>': '&gt;' };
 
@@ -53,28 +53,28 @@ export function messageFor(
   }
 }
 
-/** Some receivers answer with status 200 and an error code. @returns the error, or undefined after a success */
+/** Some receivers respond with status 200 and an error code. @returns the error, or undefined on success */
 export function rejection(kind: Receiver['kind'], answer: string): string | undefined {
   if (kind !== 'dingtalk' && kind !== 'feishu' && kind !== 'wecom') return undefined;
   let reply: Record<string, unknown>;
   try {
     reply = Object(JSON.parse(answer)) as Record<string, unknown>;
   } catch {
-    return 'its answer is not JSON';
+    return 'the response is not JSON';
   }
   const code = reply['errcode'] ?? reply['code'] ?? reply['StatusCode'];
   const sentence = reply['errmsg'] ?? reply['msg'] ?? reply['StatusMessage'];
   return code !== undefined && Number(code) === 0 ? undefined : `code ${oneLine(String(code))}: ${oneLine(String(sentence))}`.slice(0, 300);
 }
 
-/** One line for each notice, as many as fit after the escaping. */
+/** Formats one line per notice, as many as fit after escaping. */
 function textOf(notices: readonly Notice[], escape: Escape): string {
   const lines = notices.map((notice) => {
     const { cluster, code, severity, text, resolved } = notice;
     const next = nextOf(notice);
     const subject = cluster === undefined ? '' : `${cluster}: `;
     return oneLine(
-      `[etcd-warden ${resolved ? 'over' : severity}] ${subject}${text} (${code})${next === undefined ? '' : `. Next: ${next}`}`,
+      `[etcd-warden ${resolved ? 'resolved' : severity}] ${subject}${text} (${code})${next === undefined ? '' : `. Next: ${next}`}`,
     );
   });
   let whole = '';
@@ -95,7 +95,7 @@ function escaped(text: string, escape: Escape): string {
   return Array.from(text, (character) => escape[character] ?? character).join('');
 }
 
-/** Never inside a character, nor inside what stands for it. */
+/** Truncates a line, but never inside a character or its escape sequence. */
 function cut(line: string, escape: Escape): string {
   let whole = '';
   let bytes = 0;

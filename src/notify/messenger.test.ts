@@ -38,7 +38,7 @@ function messenger(notify = config('webhook')) {
     signal: stop.signal,
     send: async ({ kind }, notices) => {
       if (broken.has(kind)) throw new Error('500');
-      const words = notices.map(({ code, resolved, cluster }) => `${resolved ? 'over ' : ''}${cluster} ${code}`);
+      const words = notices.map(({ code, resolved, cluster }) => `${resolved ? 'resolved ' : ''}${cluster} ${code}`);
       sent.push(`${kind}: ${words.join(', ')}`);
       return Promise.resolve();
     },
@@ -61,17 +61,17 @@ function messenger(notify = config('webhook')) {
   };
 }
 
-describe('the messenger', () => {
-  test('sends a problem once after a minute, and once when it is over', async () => {
+describe('the notifier', () => {
+  test('sends a problem once after a minute, and once when it is resolved', async () => {
     const { pass } = messenger();
     expect(await pass(MINUTE, [failed()])).toEqual([]);
     expect(await pass(5 * HOUR, [failed()])).toEqual(['webhook: prod backup-failed']);
     expect(await pass(MINUTE, [])).toEqual([]);
-    expect(await pass(HOUR, [])).toEqual(['webhook: over prod backup-failed']);
+    expect(await pass(HOUR, [])).toEqual(['webhook: resolved prod backup-failed']);
     expect(await pass(2 * MINUTE, [failed()])).toEqual(['webhook: prod backup-failed']);
   });
 
-  test('sends nothing about a short problem, and one message about a problem that comes and goes', async () => {
+  test('sends nothing about a brief problem, and one notification about a flapping problem', async () => {
     const { pass } = messenger();
     for (let turn = 0; turn < 10; turn++) expect([...(await pass(MINUTE, [failed()])), ...(await pass(MINUTE, []))]).toEqual([]);
     await pass(2 * MINUTE, [failed()]);
@@ -92,13 +92,13 @@ describe('the messenger', () => {
     expect(await pass(MINUTE, [refused])).toEqual(['webhook: prod maintenance-refused']);
   });
 
-  test('sends one message about a hundred clusters', async () => {
+  test('sends one notification about a hundred clusters', async () => {
     const { pass } = messenger();
     const all = Array.from({ length: 100 }, (_, index) => failed({ cluster: `c${index}` }));
     expect(await pass(HOUR, all)).toHaveLength(1);
   });
 
-  test('retries a failing receiver less and less often, with the current problems, and delays no other receiver', async () => {
+  test('retries a failing receiver with backoff and with the current problems, without delaying other receivers', async () => {
     const { pass, broken, lines } = messenger(config('webhook', 'slack'));
     broken.add('webhook');
     expect(await pass(10 * HOUR, [failed()])).toEqual(['slack: prod backup-failed']);
@@ -107,7 +107,7 @@ describe('the messenger', () => {
     expect(await pass(HOUR, [failed({ code: 'too-old' })])).toContain('webhook: prod too-old');
   });
 
-  test('sends nothing on a standby, and reports no end when another daemon takes over', async () => {
+  test('sends nothing on a standby, and does not report problems as resolved when another daemon takes over', async () => {
     const { pass } = messenger();
     expect(await pass(HOUR, [failed()], () => false)).toEqual([]);
     await pass(HOUR, [failed()]);
@@ -115,7 +115,7 @@ describe('the messenger', () => {
     expect(await pass(HOUR, [])).toEqual([]);
   });
 
-  test('repeats no message after a reload', async () => {
+  test('repeats no notification after a reload', async () => {
     const { pass, subject } = messenger();
     await pass(HOUR, [failed()]);
     subject.configure(config('webhook', 'slack'));
@@ -125,7 +125,7 @@ describe('the messenger', () => {
   test.each([
     ['address', receiver('webhook', 'http://b')],
     ['secret', receiver('webhook', 'http://a', 'y')],
-  ])('a corrected %s does not wait for the pause after the failures of the old one', async (_, corrected) => {
+  ])('a corrected %s resets the backoff', async (_, corrected) => {
     const { pass, subject, broken } = messenger();
     broken.add('webhook');
     await pass(10 * HOUR, [failed()]);
@@ -134,7 +134,7 @@ describe('the messenger', () => {
     expect(await pass(MINUTE, [failed()])).toEqual(['webhook: prod backup-failed']);
   });
 
-  test('a new address gets the problems that the old one had, a new secret does not', async () => {
+  test('current problems are resent to a new address, but not after a new secret', async () => {
     const { pass, subject } = messenger();
     await pass(HOUR, [failed()]);
     subject.configure({ ...config(), receivers: [receiver('webhook', 'http://a', 'y')] });

@@ -1,7 +1,7 @@
 /**
- * Sends each problem to each receiver: once when it starts, again while it lasts, and once when it is over. There is no
- * queue: after a failure the next message has the current problems. So a receiver gets one message at a time, a slow
- * receiver delays no other one, and memory stays bounded.
+ * Notifies each receiver of each problem: once when it starts, periodically while it lasts, and once when it is
+ * resolved. There is no queue: after a failure, the next notification contains the current problems. A receiver
+ * therefore gets one notification at a time, a slow receiver does not delay the others, and memory stays bounded.
  */
 import type { Config, Receiver, Secret } from '../config/types.ts';
 import { asError } from '../errors.ts';
@@ -16,15 +16,15 @@ export interface MessengerPorts {
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly send: typeof send;
-  /** Aborted when the daemon ends. */
+  /** Aborted when the daemon stops. */
   readonly signal: AbortSignal;
 }
 
-/** Chat robots accept 20 messages a minute. */
+/** Chat bots accept 20 messages per minute. */
 const PAUSE_MS = 10_000;
 const FIRST_RETRY_MS = 30_000;
 const LONGEST_RETRY_MS = 60 * 60_000;
-/** Problems that often end by themselves must last this many times longer. */
+/** Problems that often clear automatically must last this many times longer before they are reported. */
 const PATIENCE = 60;
 
 /** Times are monotonic, except `sinceMs`. */
@@ -37,10 +37,10 @@ interface Problem {
 
 interface ReceiverState {
   receiver: Receiver;
-  /** As they were when the configuration was loaded. */
+  /** The address and the secret at the time the configuration was loaded. */
   address: string | undefined;
   secret: string | undefined;
-  /** By problem: when this receiver last got it. */
+  /** When each problem was last sent to this receiver. */
   readonly sent: Map<string, number>;
   notBeforeMs: number;
   failures: number;
@@ -60,8 +60,8 @@ export class Messenger {
   }
 
   /**
-   * After a reload a receiver does not get the same problems again. A new address is a new receiver, and a new secret may
-   * end the failures.
+   * After a reload, a receiver is not notified of the same problems again. A new address counts as a new receiver, and
+   * a new secret resets the backoff, because it may fix the failures.
    */
   configure(config: Config['notify']): void {
     this.#config = config;
@@ -82,7 +82,7 @@ export class Messenger {
     }
   }
 
-  /** @param ours whether this daemon works for a cluster. Problems of other clusters are dropped, not reported as over. */
+  /** @param ours whether this daemon is active for a cluster. Problems of other clusters are dropped, not reported as resolved. */
   update(conditions: readonly Condition[], ours: (cluster: string) => boolean): void {
     const atMs = this.#ports.clock.monotonicMs();
     const isOurs = ({ cluster }: Condition): boolean => cluster === undefined || ours(cluster);
@@ -145,14 +145,14 @@ export class Messenger {
       state.failures += 1;
       state.notBeforeMs = clock.monotonicMs() + inMs;
       metrics.add('etcd_warden_messages_total', { receiver: receiver.kind, outcome: 'failed' });
-      logger.warn({ receiver: receiver.kind, error: asError(error), inMs }, 'cannot send a message; the daemon will try again');
+      logger.warn({ receiver: receiver.kind, error: asError(error), inMs }, 'cannot send a notification; the daemon will retry');
     } finally {
       state.busy = false;
     }
   }
 }
 
-/** Undefined without a secret, and for one that cannot be read now: sending reports that. */
+/** Returns undefined if there is no secret or it cannot be read now. Sending reports the read error. */
 function valueOf(secret: Secret | undefined): string | undefined {
   try {
     return secret?.read();

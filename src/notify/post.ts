@@ -1,4 +1,4 @@
-/** One HTTP call to a configured address. Errors name only the host, because the path often contains a key. */
+/** Makes one HTTP request to a configured URL. Errors name only the host, because the path often contains a secret. */
 import type { IncomingMessage } from 'node:http';
 import { asError, WardenError } from '../errors.ts';
 import { proxyEnvFor } from '../proxy.ts';
@@ -6,7 +6,7 @@ import { TRUST_EACH, trustMachine } from '../trust.ts';
 
 export interface Outgoing {
   readonly url: string;
-  /** Undefined = a GET request. */
+  /** If undefined, a GET request is sent. */
   readonly body: unknown;
   readonly token?: string;
 }
@@ -33,13 +33,13 @@ export async function post(message: Outgoing, signal: AbortSignal): Promise<Repl
       reply = await once(at, message, both);
     } catch (error) {
       signal.throwIfAborted();
-      if (late.aborted) throw new WardenError('timeout', `${first.host} did not answer within ${TIMEOUT_MS / 1000} s`);
-      throw new WardenError('failed', `${first.host} cannot be reached: ${(error as NodeJS.ErrnoException).code ?? asError(error).name}`);
+      if (late.aborted) throw new WardenError('timeout', `${first.host} did not respond within ${TIMEOUT_MS / 1000} s`);
+      throw new WardenError('failed', `${first.host} is unreachable: ${(error as NodeJS.ErrnoException).code ?? asError(error).name}`);
     }
     if (reply.status < 300 || reply.status > 399) return reply;
     const next = reply.location === undefined ? null : URL.parse(reply.location, at.href);
     if (next?.host !== first.host || next.protocol !== first.protocol || redirects >= MAX_REDIRECTS) {
-      throw new WardenError('failed', `${first.host} redirects to another address, and etcd-warden does not follow`, {
+      throw new WardenError('failed', `${first.host} redirects to a different address, and etcd-warden does not follow the redirect`, {
         hint: 'set the option to the final address',
       });
     }
@@ -49,7 +49,7 @@ export async function post(message: Outgoing, signal: AbortSignal): Promise<Repl
   }
 }
 
-/** Uses no `fetch`, because its connection pool would stay in the daemon's memory. */
+/** Avoids `fetch`, because its connection pool would stay in the daemon's memory. */
 async function once(url: URL, { body, token }: Outgoing, signal: AbortSignal): Promise<Reply & { readonly location: string | undefined }> {
   const secure = url.protocol === 'https:';
   if (secure) trustMachine();

@@ -4,16 +4,16 @@ import { messageFor, rejection } from './messages.ts';
 import { post } from './post.ts';
 import type { Notice } from './types.ts';
 
-/** Sends all notices in one message. @throws WardenError if the receiver does not accept it */
+/** Sends all notices in one notification. @throws WardenError if the receiver does not accept it */
 export async function send({ kind, url, secret }: Receiver, notices: readonly Notice[], nowMs: number, signal: AbortSignal): Promise<void> {
   const keys = { url: url.read(), secret: secret?.read() };
   const { status, body } = await post(messageFor(kind, notices, { ...keys, nowMs }), signal);
-  if (status < 200 || status > 299) throw new WardenError('failed', `${kind}: ${new URL(keys.url).host} answered with status ${status}`);
+  if (status < 200 || status > 299) throw new WardenError('failed', `${kind}: ${new URL(keys.url).host} responded with status ${status}`);
   const why = rejection(kind, body);
-  if (why !== undefined) throw new WardenError('failed', `${kind} refused the message: ${without(why, keys)}`);
+  if (why !== undefined) throw new WardenError('failed', `${kind} rejected the notification: ${without(why, keys)}`);
 }
 
-/** Removes keys from the answer of a receiver, which may quote the key that it refuses. */
+/** Redacts secrets from a receiver's response, which may quote the key that it rejects. */
 function without(text: string, { url, secret }: { url: string; secret: string | undefined }): string {
   const { pathname, searchParams } = new URL(url);
   const keys = [secret ?? '', ...pathname.split('/'), ...searchParams.values()].filter((key) => key.length >= 8);

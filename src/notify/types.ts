@@ -1,8 +1,8 @@
 import type { Step } from '../step.ts';
 
-/** A problem that receivers get a message about. */
+/** A problem that receivers are notified about. */
 export interface Condition {
-  /** Undefined = the daemon itself. */
+  /** Undefined if the problem concerns the daemon itself. */
   readonly cluster: string | undefined;
   /** See docs/messages.md. Conditions with the same cluster and code are one problem. */
   readonly code: string;
@@ -10,7 +10,7 @@ export interface Condition {
   readonly text: string;
   /** What to do now, in this order. */
   readonly steps?: readonly Step[] | undefined;
-  /** The problem often ends by itself, so it must last longer before a message goes out. */
+  /** The problem often clears automatically, so it must last longer before a notification is sent. */
   readonly patient?: true;
 }
 

@@ -23,14 +23,14 @@ function streams(...changes: readonly Partial<MetricsReading>[]): number | undef
   return gaugesOf(changes.map((change) => ({ ...QUIET, ...change }))).snapshotStreams;
 }
 
-describe('a snapshot that a client reads', () => {
+describe('a snapshot stream', () => {
   test('shows in the number of running calls', () => {
     expect(streams({})).toBe(0);
     expect(streams({ snapshotCalls: 2, openReads: 1 })).toBe(2);
     expect(streams({ snapshotCalls: 0, openReads: 3 })).toBe(0);
   });
 
-  test('shows in the read transactions otherwise, if all readings have one more', () => {
+  test('otherwise shows in the read transactions, if every reading has an extra one', () => {
     const uncounted = { snapshotCalls: undefined };
     expect(streams({ ...uncounted, openReads: 3 }, { ...uncounted, openReads: 2 })).toBe(1);
     expect(streams({ ...uncounted, openReads: 3 }, { ...uncounted, openReads: 1 })).toBe(0);
@@ -38,7 +38,7 @@ describe('a snapshot that a client reads', () => {
     expect(streams({ ...uncounted, openReads: 0 })).toBe(0);
   });
 
-  test('is unknown without both figures', () => {
+  test('is unknown if both metrics are missing', () => {
     expect(streams({ snapshotCalls: undefined, openReads: undefined })).toBeUndefined();
   });
 
@@ -67,25 +67,25 @@ test('running hash calls are counted, or unknown', () => {
   expect(gaugesOf([{ ...QUIET, hashCalls: undefined }]).hashCalls).toBeUndefined();
 });
 
-test('a database that is sent, received or applied shows in the metrics', () => {
+test('a raft snapshot that is being sent, received or applied shows in the metrics', () => {
   const inflight = (change: Partial<MetricsReading>): boolean | undefined => gaugesOf([{ ...QUIET, ...change }]).raftSnapshotInflight;
   expect(inflight({})).toBe(false);
   for (const name of ['snapshotsApplied', 'snapshotsSent', 'snapshotsReceived'] as const) expect(inflight({ [name]: 1 })).toBe(true);
   expect(inflight({ snapshotsApplied: undefined })).toBeUndefined();
 });
 
-test('the start of a member is converted to ms', () => {
+test("a member's start time is converted to ms", () => {
   expect(gaugesOf([QUIET]).startedMs).toBe(1_700_000_000_250);
   expect(gaugesOf([{ ...QUIET, startedSeconds: undefined }]).startedMs).toBeUndefined();
 });
 
-test('a compaction runs while more have begun than ended', () => {
+test('a compaction is running while more have started than finished', () => {
   expect(compactionRuns(QUIET)).toBe(false);
   expect(compactionRuns({ ...QUIET, compactionsBegun: 4 })).toBe(true);
   expect(compactionRuns({ ...QUIET, compactionsEnded: undefined })).toBeUndefined();
   expect(compactionRuns({ ...QUIET, compactionsBegun: undefined })).toBeUndefined();
 });
 
-test('at least one reading is necessary', () => {
+test('at least one reading is required', () => {
   expect(() => gaugesOf([])).toThrow(RangeError);
 });

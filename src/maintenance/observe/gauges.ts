@@ -13,7 +13,7 @@ export function gaugesOf(readings: readonly MetricsReading[]): MemberGauges {
   return {
     snapshotStreams: streamsOf(readings),
     hashCalls,
-    // Only the number of calls includes those that wait for another defragmentation.
+    // Only the call count includes calls that are queued behind another defragmentation.
     defragInflight: any(defragInflight, defragmentCalls),
     raftSnapshotInflight: any(snapshotsApplied, snapshotsSent, snapshotsReceived),
     startedMs: startedSeconds === undefined ? undefined : startedSeconds * 1000,
@@ -24,16 +24,16 @@ export function wantsAnother(readings: readonly MetricsReading[]): boolean {
   return readings.every(({ snapshotCalls, openReads = 0 }) => snapshotCalls === undefined && openReads > OWN_READS);
 }
 
-/** After a restart of the member, both counters begin at zero with the next compaction. */
+/** After a member restarts, both counters start from zero with the next compaction. */
 export function compactionRuns({ compactionsBegun, compactionsEnded }: MetricsReading): boolean | undefined {
   return compactionsBegun === undefined || compactionsEnded === undefined ? undefined : compactionsBegun > compactionsEnded;
 }
 
 /**
- * The number of Snapshot calls is exact. Releases without it only show open read transactions,
- * which etcd counts at each commit. Without writes that number is out of date: 3.4.23 showed a
- * stream that was over, and 3.6.16 missed one until it ended. Clients that read long ranges raise
- * it too (measured with 10 000 keys: 2 or 3 for seconds). So the lowest of several readings counts.
+ * The Snapshot call count is exact. etcd versions without it expose only the open read transactions, which etcd counts
+ * at each commit. Without writes that gauge is stale: 3.4.23 showed a stream that had finished, and 3.6.16 missed one
+ * until it finished. Clients that read large ranges raise it too (measured with 10 000 keys: 2 or 3 for several
+ * seconds). The lowest of several readings is therefore used.
  */
 function streamsOf(readings: readonly MetricsReading[]): number | undefined {
   const calls = readings.at(-1)?.snapshotCalls;

@@ -1,4 +1,4 @@
-/** Measures the live keys while NOSPACE is armed: how much they are, which prefixes are the largest, and who wrote most. */
+/** Measures the live keys while NOSPACE is active: their total size, the largest prefixes, and the largest writer. */
 import { QUICK_LOOK, readLiveData } from '../../etcd/live-data.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { Groups } from '../../inspect/groups.ts';
@@ -9,7 +9,7 @@ import type { ClusterState } from '../planner/types.ts';
 
 const SHOWN_PREFIXES = 4;
 
-/** The cure works without these figures, so errors are ignored. */
+/** NOSPACE recovery works without these measurements, so errors are ignored. */
 export async function liveDataOf(access: ClusterAccess, state: ClusterState, signal: AbortSignal): Promise<ClusterState['live']> {
   const endpoint = sourceOf(state);
   if (endpoint === undefined) return undefined;
@@ -42,7 +42,7 @@ export async function liveDataOf(access: ClusterAccess, state: ClusterState, sig
   }
 }
 
-/** A follower has less to do than the leader. */
+/** Prefers a follower, which has less load than the leader. */
 function sourceOf({ members }: ClusterState): string | undefined {
   const rank = ({ id, leader, voter, readMs }: ClusterState['members'][number]): number =>
     Number(id === leader) + 2 * Number(!voter) + 4 * Number(readMs === undefined);

@@ -1,7 +1,6 @@
 /**
- * Observes everything about a cluster that the planner needs. A look changes nothing. Each call has
- * a deadline of two seconds at most, so that a frozen member shows as slow instead of delaying the
- * look.
+ * Observes everything that the planner needs to know about a cluster. A probe changes nothing. Each call has a deadline
+ * of at most two seconds, so that a blocked member shows up as slow instead of delaying the probe.
  */
 import type { ClusterConfig } from '../../config/types.ts';
 import { windowAt } from '../../config/window.ts';
@@ -24,9 +23,9 @@ export interface LookOptions {
   readonly cluster: ClusterConfig;
   readonly access: ClusterAccess;
   readonly upkeep: Upkeep;
-  /** Used for the first look, if the caller has just looked at the cluster with reads. */
+  /** Used for the first probe if the caller has just probed the cluster with reads. */
   readonly first?: ClusterView | undefined;
-  /** These two: of the cluster with this id, in hex. */
+  /** `past` and `marks` take the cluster ID in hex. */
   readonly past: (clusterId: string) => Past;
   readonly marks: (clusterId: string) => readonly RevisionMark[];
   readonly disagreement: () => RecordedDifference | 'unknown' | undefined;
@@ -36,22 +35,19 @@ export interface LookOptions {
 }
 
 export interface Look {
-  /**
-   * @throws WardenError when no member answers, or members of several clusters do; `timeout`,
-   *   `interrupted`
-   */
+  /** @throws WardenError when no member responds, or members of several clusters do; `timeout`, `interrupted` */
   look(signal: AbortSignal): Promise<Sight>;
   close(): void;
 }
 
-/** For each call, unless a shorter time is configured. */
+/** The timeout of each call, unless a shorter one is configured. */
 const CALL_MS = 2_000;
-/** For the whole look, which makes a few calls one after the other. */
+/** The timeout of the whole probe, which makes a few calls in sequence. */
 const LOOK_MS = 20_000;
 /** Kubernetes and Calico coordinate their compactions with this key (storage/etcd3/compact.go). */
 const KUBERNETES_KEY = 'compact_rev_key';
 
-/** Each access object needs a login, which costs the members a password check. */
+/** Cached because each access object authenticates separately, which costs the members a password check. */
 const hasty = new WeakMap<ClusterAccess, ClusterAccess>();
 
 export function openLook(options: LookOptions): Look {
@@ -65,7 +61,7 @@ export function openLook(options: LookOptions): Look {
     try {
       return await lookOnce(stop);
     } catch (error) {
-      if (stop.aborted) throw interruption(stop, `the look at ${access.name}`);
+      if (stop.aborted) throw interruption(stop, `the probe of ${access.name}`);
       throw error;
     }
   }
@@ -86,7 +82,7 @@ export function openLook(options: LookOptions): Look {
     ]);
     const members = seen.map(({ state }) => state);
     for (const { name, gaugesError } of members)
-      if (gaugesError !== undefined) notes.push(`the metrics of ${name} cannot be read: ${gaugesError}`);
+      if (gaugesError !== undefined) notes.push(`cannot read the metrics of ${name}: ${gaugesError}`);
     const nowMs = options.now().getTime();
     const { window } = cluster.maintenance;
     const recorded = options.disagreement();
@@ -97,7 +93,7 @@ export function openLook(options: LookOptions): Look {
       members,
       alarms,
       revision: newest(members.map(({ revision }) => revision)) ?? 0n,
-      // A compaction that one member has applied reaches all of them.
+      // A compaction that one member has applied will reach all members.
       compactRevision: compactRevision ?? newest(seen.map((one) => one.compactRevision)),
       kubernetes,
       marks: options.marks(clusterId),
@@ -122,7 +118,7 @@ function hastyAccess(access: ClusterAccess): ClusterAccess {
   return made;
 }
 
-/** With a quorum, from the leader or one more voter. Otherwise from the statuses of all members. */
+/** With quorum, reads the alarms from the leader or one other voter. Otherwise takes them from the statuses of all members. */
 async function alarmsOf(access: ClusterAccess, view: ClusterView, signal: AbortSignal): Promise<AlarmState[]> {
   const voters = statusesOf(view)
     .filter(({ role }) => role !== 'learner')
@@ -146,7 +142,7 @@ async function isKubernetes(upkeep: Upkeep, notes: string[], signal: AbortSignal
     return await upkeep.exists(KUBERNETES_KEY, signal);
   } catch (error) {
     if (signal.aborted) throw error;
-    notes.push(`it is unknown whether Kubernetes compacts this cluster: ${asError(error).message}`);
+    notes.push(`cannot determine whether Kubernetes compacts this cluster: ${asError(error).message}`);
     return undefined;
   }
 }

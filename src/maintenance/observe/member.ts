@@ -1,4 +1,4 @@
-/** Observes one member: its status, its metrics, and whether it compacts. */
+/** Observes one member: its status, its metrics, and whether it is compacting. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -21,7 +21,7 @@ export interface MemberSetting {
   readonly configuredQuota: number | undefined;
 }
 
-/** A listed member. If there is no member list, also an endpoint that does not answer. */
+/** A listed member or, if there is no member list, an endpoint that does not respond. */
 export interface Subject extends Pick<Member, 'status' | 'askedAt' | 'readMs' | 'error'> {
   readonly id: string;
   readonly name: string;
@@ -35,7 +35,7 @@ export function subjectsOf({ members, listed, silent }: ClusterView): Subject[] 
     return { id: hex(id), name: name || hex(id), voter: !learner, neverStarted: name === '', status, askedAt, readMs, error };
   });
   if (listed !== undefined) return known;
-  // These may be voters, so the members that answer may not be all.
+  // These endpoints may be voters, so the members that respond may not be the whole cluster.
   const unknown = silent.map(({ endpoint, error }): Subject => {
     const absent = { neverStarted: false, status: undefined, readMs: undefined, error };
     return { id: endpoint, name: endpoint, voter: true, askedAt: endpoint, ...absent };
@@ -48,26 +48,25 @@ export interface SeenMember {
   readonly compactRevision: bigint | undefined;
 }
 
-/** While clients write, etcd commits and updates its metrics every 100 ms at most. */
+/** While clients write, etcd commits and updates its metrics at least every 100 ms. */
 const BETWEEN_MS = 250;
-/** A snapshot takes longer than this many readings, and most other reads do not. */
+/** A snapshot outlasts this many readings, and most other reads do not. */
 const MAX_READINGS = 4;
 /**
- * Every commit changes the bytes in use by some pages. A compaction frees far more: a thousand
- * revisions every 10 ms, of some hundred bytes at least.
+ * Every commit changes the bytes in use by a few pages. A compaction frees far more: a thousand revisions every 10 ms,
+ * each of at least a few hundred bytes.
  */
 const FALLING_BYTES = 256 * 1024;
 
 /** @throws only when the signal aborts */
 export async function lookAtMember(subject: Subject, setting: MemberSetting, signal: AbortSignal): Promise<SeenMember> {
   const { status } = subject;
-  // During a defragmentation a member answers no Status, but its metrics still answer, and they
-  // show the reason.
+  // During defragmentation a member does not respond to Status, but it still serves its metrics, which show the reason.
   const [metrics, silent] = await Promise.all([readingsOf(subject, setting, signal), isSilent(subject, signal)]);
   const last = metrics.readings.at(-1);
   const compacting = status !== undefined && (await isCompacting(setting.access, status, last, signal));
   signal.throwIfAborted();
-  // -1 before the first compaction.
+  // The metric is -1 before the first compaction.
   const compacted = status === undefined ? undefined : last?.compactRevision;
   return {
     state: stateOf(subject, { ...metrics, compacting, silent }, setting),
@@ -78,8 +77,8 @@ export async function lookAtMember(subject: Subject, setting: MemberSetting, sig
 const CONNECT_MS = 2_000;
 
 /**
- * A process that hangs, or that a defragmentation freezes, still holds its port. Which error that gives depends on the time limits. A proxy
- * accepts connections for a dead member too, but then it closes them.
+ * A process that hangs or is blocked by defragmentation still holds its port. The resulting error depends on the
+ * timeouts. A proxy also accepts connections for a dead member, but then closes them.
  */
 async function isSilent({ status, askedAt, error }: Subject, signal: AbortSignal): Promise<boolean> {
   if (status !== undefined || error === undefined) return false;
@@ -108,8 +107,8 @@ async function readingsOf({ id, askedAt, status }: Subject, { metrics }: MemberS
 }
 
 /**
- * From the member's counters, otherwise from two of its sizes. Neither shows the first second of a
- * large compaction, in which etcd works on its index.
+ * Uses the member's counters, or else compares two size readings. Neither detects the first second of a large
+ * compaction, which etcd spends on its index.
  */
 async function isCompacting(
   access: ClusterAccess,
@@ -124,7 +123,7 @@ async function isCompacting(
     const after = await withMember(access, before.endpoint, (client) => client.status(signal));
     return before.dbSizeInUse - after.dbSizeInUse > FALLING_BYTES;
   } catch {
-    // It answered a moment ago. The next look shows what is wrong.
+    // The member responded a moment ago. The next probe will show what is wrong.
     return false;
   }
 }

@@ -5,7 +5,7 @@ import type { ClusterAccess } from '../../etcd/types.ts';
 import { metricsUrl, type MetricsReader, openMetrics } from './metrics.ts';
 import { metricsParser } from './parse.ts';
 
-/** A part of the metrics of etcd 3.6.16. */
+/** An excerpt from the metrics of etcd 3.6.16. */
 const PAGE = `# HELP etcd_server_quota_backend_bytes Current backend storage quota size in bytes.
 # TYPE etcd_server_quota_backend_bytes gauge
 etcd_server_quota_backend_bytes 2.147483648e+09
@@ -46,7 +46,7 @@ const READING = {
   compactRevision: -1,
 };
 
-describe('reading a page of metrics', () => {
+describe('parsing a metrics page', () => {
   test('finds the known series, wherever the page is split', () => {
     for (const size of [1, 7, 100, PAGE.length]) {
       const parser = metricsParser();
@@ -55,19 +55,19 @@ describe('reading a page of metrics', () => {
     }
   });
 
-  test('reads a last line without an end, and ignores a value that is not a number', () => {
+  test('reads an unterminated last line, and ignores a value that is not a number', () => {
     const parser = metricsParser();
     parser.push('etcd_mvcc_db_open_read_transactions NaN\netcd_server_quota_backend_bytes 5 1700000000000');
     expect(parser.end()).toEqual({ memberId: undefined, quotaBytes: 5 });
   });
 
-  test('reports no running calls if more have ended than begun', () => {
+  test('reports no running calls if more have finished than started', () => {
     const parser = metricsParser();
     parser.push(`${PAGE}grpc_server_handled_total{grpc_code="Unknown",grpc_method="Snapshot"} 9\n`);
     expect(parser.end()?.snapshotCalls).toBe(0);
   });
 
-  test('ignores pages of other programs, and refuses a line without an end', () => {
+  test('ignores pages from other software, and rejects an overlong line', () => {
     const parser = metricsParser();
     parser.push('process_start_time_seconds 1\ngo_goroutines 7\n');
     expect(parser.end()).toBeUndefined();
@@ -75,14 +75,14 @@ describe('reading a page of metrics', () => {
   });
 });
 
-describe('the address of the metrics', () => {
-  test('is the client address of the member, or made by the template', () => {
+describe('the metrics URL', () => {
+  test("is the member's client address, or is built from the template", () => {
     expect(metricsUrl('https://etcd-0.example:2379', undefined).href).toBe('https://etcd-0.example:2379/metrics');
     expect(metricsUrl('https://10.0.0.1:2379', 'http://{host}:2381/metrics').href).toBe('http://10.0.0.1:2381/metrics');
     expect(metricsUrl('http://[fd00::1]:2379', 'http://{host}:2381/m/{host}').href).toBe('http://[fd00::1]:2381/m/[fd00::1]');
   });
 
-  test.each(['{host}:2381', 'file:///{host}', 'not an address'])('is refused if it is invalid: %s', (template) => {
+  test.each(['{host}:2381', 'file:///{host}', 'not an address'])('is rejected if it is invalid: %s', (template) => {
     expect(() => metricsUrl('http://a:1', template)).toThrow(expect.objectContaining({ code: 'config-invalid' }));
   });
 
@@ -92,7 +92,7 @@ describe('the address of the metrics', () => {
   });
 });
 
-describe('asking a member for its metrics', () => {
+describe("fetching a member's metrics", () => {
   const servers: Server[] = [];
   afterEach(async () => {
     for (const server of servers.splice(0)) {
@@ -134,30 +134,33 @@ describe('asking a member for its metrics', () => {
     });
   });
 
-  test('follows no redirect', async () => {
+  test('does not follow redirects', async () => {
     let asked = 0;
     const { endpoint, reader } = await serve((_, response) => {
       asked++;
       response.writeHead(302, { location: '/elsewhere' }).end();
     });
-    await expect(reader.read(endpoint)).rejects.toMatchObject({ code: 'etcd-failed', message: `${endpoint}/metrics answers 302 Found` });
+    await expect(reader.read(endpoint)).rejects.toMatchObject({
+      code: 'etcd-failed',
+      message: `${endpoint}/metrics responded with 302 Found`,
+    });
     expect(asked).toBe(1);
   });
 
   test.each([
-    ['something else', 'hello\n', /not answer with the metrics of an etcd/],
-    ['a page without end', '# comment\n'.repeat(900_000), /answers more than 8388608 bytes/],
-    ['a line without end', 'x'.repeat(70_000), /a line of more than 65536 characters/],
-  ])('%s is refused', async (_, body, message) => {
+    ['a page without etcd metrics', 'hello\n', /did not respond with etcd metrics/],
+    ['an oversized page', '# comment\n'.repeat(900_000), /responded with more than 8388608 bytes/],
+    ['an overlong line', 'x'.repeat(70_000), /a line of more than 65536 characters/],
+  ])('%s is rejected', async (_, body, message) => {
     const { endpoint, reader } = await serve((_request, response) => response.end(body));
     await expect(reader.read(endpoint)).rejects.toMatchObject({ code: 'etcd-failed', message: expect.stringMatching(message) as string });
   });
 
-  test('ends after the deadline, or when the caller aborts', async () => {
+  test('stops at the deadline, or when the caller aborts', async () => {
     const { endpoint, reader } = await serve((_, response) => response.write(PAGE));
     await expect(reader.read(endpoint, { timeoutMs: 50 })).rejects.toMatchObject({
       code: 'timeout',
-      message: `${endpoint}/metrics did not answer within 50 ms`,
+      message: `${endpoint}/metrics did not respond within 50 ms`,
     });
     const stop = new AbortController();
     const reading = reader.read(endpoint, { signal: stop.signal });
@@ -165,7 +168,7 @@ describe('asking a member for its metrics', () => {
     await expect(reading).rejects.toMatchObject({ code: 'interrupted' });
   });
 
-  test('reports a cut answer and a closed port as unreachable', async () => {
+  test('reports a truncated response and a closed port as unreachable', async () => {
     const { endpoint, reader } = await serve((_, response) => {
       response.write(PAGE, () => response.destroy());
     });

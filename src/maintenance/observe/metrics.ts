@@ -1,4 +1,4 @@
-/** Reads one member's /metrics, at its client address or where `maintenance.metricsUrl` says. */
+/** Reads one member's /metrics from its client address or from `maintenance.metricsUrl`. */
 import { status as Code } from '@grpc/grpc-js';
 import { isIPv6 } from 'node:net';
 import type { MaintenanceConfig } from '../../config/types.ts';
@@ -15,23 +15,26 @@ const TIMEOUT_MS = 5_000;
 
 interface MetricsOptions {
   readonly signal?: AbortSignal | undefined;
-  /** For the whole answer; 5 s by default. */
+  /** The timeout for the whole response; 5 s by default. */
   readonly timeoutMs?: number | undefined;
-  /** Refuse the metrics of others. `isSilent`: it has used up one deadline already, so wait only as long as for a call. */
+  /**
+   * Metrics of any other member are rejected. `isSilent`: the member has already missed one deadline, so only the
+   * request timeout applies.
+   */
   readonly member?: { readonly id: string; readonly isSilent: boolean };
 }
 
 export interface MetricsReader {
   /**
-   * @param endpoint client address of the member, as `parseEndpoint` writes it
-   * @throws WardenError `unreachable`, `timeout`, `tls-failed`, `etcd-failed` for an answer without
-   *   etcd's metrics, `config-invalid`
+   * @param endpoint the member's client address, as normalized by `parseEndpoint`
+   * @throws WardenError `unreachable`, `timeout`, `tls-failed`, `etcd-failed` for a response without etcd metrics,
+   *   `config-invalid`
    */
   read(endpoint: string, options?: MetricsOptions): Promise<MetricsReading>;
 }
 
 export interface PageReader {
-  /** As `MetricsReader.read`, for other series. */
+  /** Like `MetricsReader.read`, but for other series. */
   read<T extends { readonly memberId?: string | undefined }>(
     endpoint: string,
     parser: PageParser<T>,
@@ -40,7 +43,7 @@ export interface PageReader {
 }
 
 /**
- * @param template `{host}` stands for the host of the member. Undefined: the client address itself.
+ * @param template `{host}` stands for the member's host. If undefined, the client address is used.
  * @throws WardenError `config-invalid`
  */
 export function metricsUrl(endpoint: string, template: string | undefined): URL {
@@ -48,13 +51,13 @@ export function metricsUrl(endpoint: string, template: string | undefined): URL 
   if (template === undefined) return new URL(`${url}/metrics`);
   const text = template.replaceAll('{host}', isIPv6(host) ? `[${host}]` : host);
   const parsed = URL.canParse(text) ? new URL(text) : undefined;
-  // The address appears in errors and logs.
+  // The URL appears in errors and logs, so it must not contain credentials.
   if (parsed !== undefined && (parsed.username !== '' || parsed.password !== ''))
     throw new WardenError('config-invalid', `maintenance.metricsUrl contains a user or password for ${parsed.host}`, {
-      hint: "remove them: etcd's metrics need none. To restrict access, use a client certificate (`maintenance.metricsCertFile`)",
+      hint: "remove the credentials: etcd's metrics endpoint needs none. To restrict access, use a client certificate (`maintenance.metricsCertFile`)",
     });
   if (parsed?.protocol === 'http:' || parsed?.protocol === 'https:') return parsed;
-  throw new WardenError('config-invalid', `maintenance.metricsUrl gives ${JSON.stringify(text)}, which is not an http or https address`, {
+  throw new WardenError('config-invalid', `maintenance.metricsUrl expands to ${JSON.stringify(text)}, which is not an http or https URL`, {
     hint: "for example 'http://{host}:2381/metrics'",
   });
 }
@@ -64,7 +67,7 @@ export function openMetrics(access: ClusterAccess, config: MaintenanceConfig['me
   return { read: async (endpoint, options) => (await pages.read(endpoint, metricsParser(), options)).content };
 }
 
-/** Without certificates of their own, the metrics use those of the client address. */
+/** Unless the metrics endpoint has its own certificates, those of the client address are used. */
 export function openPages(access: ClusterAccess, { url: template, ...files }: MaintenanceConfig['metrics']): PageReader {
   const given = Object.fromEntries(Object.entries(files).filter(([, path]) => path !== undefined));
   const tls = Object.keys(given).length === 0 ? credentialsOf(access).tls : new TlsMaterial({ ...access.tls, ...given });
@@ -78,7 +81,7 @@ export function openPages(access: ClusterAccess, { url: template, ...files }: Ma
         const { memberId } = page.content;
         // The address may be a load balancer, or `maintenance.metricsUrl` may lack {host}.
         if (member !== undefined && memberId !== undefined && memberId !== member.id)
-          throw new WardenError('etcd-failed', `this address has the metrics of member ${memberId}`);
+          throw new WardenError('etcd-failed', `this address serves the metrics of a different member, ${memberId}`);
         return page;
       } catch (error) {
         throw explain(error, url, { signal, timeoutMs }, deadline);
@@ -91,8 +94,8 @@ function explain(thrown: unknown, url: URL, { signal, timeoutMs }: MetricsOption
   if (thrown instanceof WardenError) return thrown;
   const call = { endpoint: url.origin, method: `GET ${url.pathname}`, user: undefined, signal };
   if (deadline.aborted && !signal?.aborted)
-    return new WardenError('timeout', `${url.href} did not answer within ${timeoutMs} ms`, { cause: thrown });
-  // As a gRPC error, so that refused connections get the same messages as everywhere else.
+    return new WardenError('timeout', `${url.href} did not respond within ${timeoutMs} ms`, { cause: thrown });
+  // Wrap it as a gRPC error, so that refused connections get the same messages as everywhere else.
   const error = asError(thrown);
   const refused = Object.assign(new Error(error.message, { cause: error }), { code: Code.UNAVAILABLE, details: error.message });
   return explainCall(refused, { ...call, deadlineMs: undefined });

@@ -1,36 +1,36 @@
 /**
- * Finds about twenty values among the 2 000 lines of a member's /metrics, while they arrive.
- * test/integration/maintenance/sight.test.ts checks which release of etcd has which series.
+ * Extracts about twenty values from the 2 000 lines of a member's /metrics as they stream in.
+ * test/integration/maintenance/sight.test.ts checks which etcd version has which series.
  */
 
 import { type PageParser, pageParser } from '../../etcd/metrics-page.ts';
 
-/** Sums of series. A value is undefined if this member has no such series. */
+/** Each value is the sum over its series, or undefined if the member has no such series. */
 type Figures = Readonly<Record<(typeof FIGURES)[number][1], number | undefined>>;
 
 export interface MetricsReading extends Partial<Figures> {
-  /** Lower-case hex. */
+  /** The member ID in lower-case hex. */
   readonly memberId: string | undefined;
 }
 
 const FIGURES = [
-  // --quota-backend-bytes. Negative: none. 0: the member has not set its default yet.
+  // The value of --quota-backend-bytes. Negative means no quota; 0 means that the member has not applied its default yet.
   ['etcd_server_quota_backend_bytes', 'quotaBytes'],
-  // At the last commit. etcd itself keeps one open, and each snapshot needs one.
+  // Sampled at the last commit. etcd itself keeps one open, and each snapshot needs one.
   ['etcd_mvcc_db_open_read_transactions', 'openReads'],
   ['etcd_disk_defrag_inflight', 'defragInflight'],
   ['etcd_server_snapshot_apply_in_progress_total', 'snapshotsApplied'],
-  // One series for each other member, after the first transfer.
+  // There is one series per peer, after the first transfer.
   ['etcd_network_snapshot_send_inflights_total', 'snapshotsSent'],
   ['etcd_network_snapshot_receive_inflights_total', 'snapshotsReceived'],
   ['process_start_time_seconds', 'startedSeconds'],
-  // Compactions that have finished the index and begun to delete records.
+  // Counts compactions that have finished the index and started to delete records.
   ['etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds_count', 'compactionsBegun'],
   ['etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count', 'compactionsEnded'],
   ['etcd_debugging_mvcc_compact_revision', 'compactRevision'],
   // Running calls, by method.
   ['Snapshot', 'snapshotCalls'],
-  // Includes calls that wait for another defragmentation.
+  // Includes calls that are queued behind another defragmentation.
   ['Defragment', 'defragmentCalls'],
   // Both read the whole database.
   ['Hash', 'hashCalls'],
@@ -47,19 +47,19 @@ export function metricsParser(): PageParser<MetricsReading> {
       if (name === 'etcd_server_id') memberId = serverIdIn(labels);
       const figure = BY_SERIES.get(name.startsWith('grpc') ? (/grpc_method="(\w+)"/.exec(labels)?.[1] ?? '') : name);
       if (figure === undefined) return;
-      // etcd counts calls when they begin, and again when they end.
+      // etcd counts calls when they start, and again when they finish.
       sums.set(figure, (sums.get(figure) ?? 0) + value * (name === 'grpc_server_handled_total' ? -1 : 1));
     },
     end() {
       if (!sums.has('openReads') && !sums.has('quotaBytes')) return undefined;
-      // Between two lines, a call may end.
+      // A call may finish between two lines of the page, which can make the sum negative.
       const figures = Array.from(sums, ([figure, sum]) => [figure, figure.endsWith('Calls') ? Math.max(0, sum) : sum]);
       return { memberId, ...Object.fromEntries(figures) };
     },
   });
 }
 
-/** @param labels of the series `etcd_server_id` */
+/** @param labels the labels of the `etcd_server_id` series */
 export function serverIdIn(labels: string): string | undefined {
   return /server_id="([0-9a-f]+)"/.exec(labels)?.[1];
 }

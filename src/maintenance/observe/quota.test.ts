@@ -3,7 +3,7 @@ import { DEFAULT_QUOTA, quotaOf } from './quota.ts';
 
 const MIB = 1024 * 1024;
 
-test('the quota comes from the status, the metrics, the configuration, or the default of etcd, in this order', () => {
+test('the quota comes from the status, the metrics, the configuration, or the etcd default, in this order', () => {
   const status = { dbSizeQuota: 8 * MIB };
   const metrics = { quotaBytes: 7 * MIB };
   expect(quotaOf(status, metrics, 6 * MIB)).toEqual({ bytes: 8 * MIB, source: 'status' });

@@ -2,14 +2,14 @@ import type { MemberStatus } from '../../etcd/types.ts';
 import type { Quota } from '../planner/types.ts';
 import type { MetricsReading } from './parse.ts';
 
-/** server/storage/quota.go, DefaultQuotaBytes, the same in 3.4 to 3.7. */
+/** DefaultQuotaBytes in etcd's server/storage/quota.go, unchanged from 3.4 to 3.7. */
 export const DEFAULT_QUOTA = 2 * 1024 ** 3;
 
 /**
- * The quota of a member, from the best source.
- * @param status tells it since 3.6.6
- * @param metrics tell it in every release; 0 until the member has set its default
- * @param configured for members that tell neither
+ * Returns a member's quota from the best available source.
+ * @param status reports the quota since 3.6.6
+ * @param metrics report it in every version; 0 until the member has applied its default
+ * @param configured the fallback for members that report it in neither
  */
 export function quotaOf(
   status: Pick<MemberStatus, 'dbSizeQuota'> | undefined,

@@ -1,4 +1,4 @@
-/** Which members should be defragmented, and what prevents it for each of them. */
+/** Determines which members should be defragmented, and what prevents that for each of them. */
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
 import { checkOf, isRefused, refused, type ByHand, type Check } from './check.ts';
 import { forbiddenFor } from './gates-versions.ts';
@@ -20,14 +20,14 @@ import type { MemberState, Rule } from './types.ts';
 import { isConfirmed, isDone, isStreaming, isWithin, type View } from './view.ts';
 
 /**
- * Why members are considered. `routine`: the daemon asks for members that cross a threshold.
- * `worthwhile`: a person does. `asked`: a person names the members. `cure`: NOSPACE is armed.
+ * Why members are considered. `routine`: the daemon selects members that cross a threshold. `worthwhile`: an operator
+ * requests the same selection. `asked`: an operator names the members. `cure`: NOSPACE is active.
  */
 export type Reason = 'routine' | 'worthwhile' | 'asked' | 'cure';
 
 export interface Candidate {
   readonly member: MemberState;
-  /** Undefined: the member needs no defragmentation. */
+  /** Undefined if the member needs no defragmentation. */
   readonly why: string | undefined;
   readonly checks: readonly Check[];
 }
@@ -51,10 +51,10 @@ export function isSettled({ why, checks }: Candidate): boolean {
   return why === undefined || checks.some((check) => isRefused(check) && SETTLED.has(check.rule));
 }
 
-/** Why the member should be defragmented, or the rule that says why not. */
+/** Returns why the member should be defragmented, or the check that explains why not. */
 function needOf(member: MemberState, reason: Reason, view: View): string | Check {
   if (isDone(member, view)) return checkOf('done', 'passed', `${member.name} was defragmented in this round`, { member: member.name });
-  if (reason === 'asked') return 'requested by hand';
+  if (reason === 'asked') return 'requested manually';
   return reason === 'cure' ? needInCure(member, view) : needByThresholds(member, view);
 }
 
@@ -65,42 +65,41 @@ function needByThresholds(member: MemberState, { policy }: View): string | Check
   const near = isNearQuota(sizes, policy);
   const text = near
     ? `${name} uses ${shareText(quotaShareOf(sizes))} of its quota of ${formatBytes(sizes.quotaBytes!)}`
-    : `${formatBytes(free)} of the ${formatBytes(member.dbSize)} of ${name} are free`;
+    : `${name} has ${formatBytes(free)} free in its ${formatBytes(member.dbSize)} database`;
   if (!near && !isTooFree(sizes, policy)) return refused('not-needed', `${text}: no threshold is crossed`, { member: name });
-  if (armsNext(sizes, policy)) return `${text}: the next write would arm NOSPACE`;
+  if (armsNext(sizes, policy)) return `${text}: the next write would raise NOSPACE`;
   if (free >= policy.minGain || isRelieved(sizes, policy)) return text;
-  const message = `${text}, but only ${formatBytes(free)} are free; maintenance.minGain is ${formatBytes(policy.minGain)}`;
+  const message = `${text}, but defragmentation would free only ${formatBytes(free)}; maintenance.minGain is ${formatBytes(policy.minGain)}`;
   return refused('nothing-to-gain', message, {
     member: name,
-    ...(near ? { hint: 'delete keys, let the history be compacted, or raise the quota' } : {}),
+    ...(near ? { hint: 'delete keys, compact the history, or raise the quota' } : {}),
   });
 }
 
-/** Members that are not too full can wait until the cluster accepts writes. */
+/** Members that are not too full can wait until the cluster accepts writes again. */
 function needInCure(member: MemberState, view: View): string | Check {
   const { policy } = view;
   const { name, dbSizeInUse } = member;
   const sizes = sizesInCure(member, view);
   const limit = `${shareText(policy.quotaShare)} of its quota`;
-  if (!isNearQuota(sizes, policy)) return refused('not-needed', `${name} is below ${limit} already`, { member: name });
-  if (!wouldFill(dbSizeInUse, sizes, policy)) return `NOSPACE is armed, and defragmentation brings ${name} below ${limit}`;
+  if (!isNearQuota(sizes, policy)) return refused('not-needed', `${name} is already below ${limit}`, { member: name });
+  if (!wouldFill(dbSizeInUse, sizes, policy)) return `NOSPACE is active, and defragmentation will bring ${name} below ${limit}`;
   const inUse = formatBytes(dbSizeInUse);
-  if (!wasTriedInVain(view)) return `NOSPACE is armed, and ${name} may have less in use than the ${inUse} that it reports`;
-  return refused('nothing-to-gain', `${inUse} of ${name} are in use: defragmentation does not bring it below ${limit}`, {
+  if (!wasTriedInVain(view)) return `NOSPACE is active, and ${name} may have less in use than the ${inUse} that it reports`;
+  return refused('nothing-to-gain', `${name} has ${inUse} in use: defragmentation will not bring it below ${limit}`, {
     member: name,
     hint: (byHand) => `${wayToSpace(view, byHand)}, or raise the quota`,
   });
 }
 
-/** Commits add some pages to a new file, even if no key is written. */
+/** Commits add a few pages to a new file, even if no key is written. */
 const SAME_SIZE_BYTES = 1024 * 1024;
-/** The daemon pauses, because expiring leases change the revision all the time. */
+/** The daemon backs off between attempts, because expiring leases change the revision constantly. */
 const PAUSE_FACTOR = 10;
 
 /**
- * A member can report too many bytes in use. So one member is defragmented to find out, and the
- * others only if that helped. It is tried again only after a change of the revision, the compacted
- * revision, or the size of the file.
+ * A member can overreport its bytes in use. One member is therefore defragmented as a trial, and the others only if
+ * that helped. The trial is repeated only after the revision, the compacted revision or the file size has changed.
  */
 function wasTriedInVain(view: View): boolean {
   const { state, policy, up, request } = view;
@@ -122,15 +121,15 @@ function obstacles(member: MemberState, reason: Reason, view: View): readonly Ch
   return [...forbidden, ...(reason === 'asked' ? [] : cooldown(member, view)), ...longFreeze(member, view), ...outsideWindow(member, view)];
 }
 
-/** A defragmentation waits for the slowest reader, and the member is frozen until then. */
+/** Defragmentation waits for the slowest reader, and the member is blocked until then. */
 function snapshotStream(member: MemberState): readonly Check[] {
   if (!isStreaming(member)) return [];
   const { name } = member;
-  const message = `another program still reads a snapshot from ${name}; a defragmentation would freeze ${name} until that ends`;
+  const message = `another client is still reading a snapshot from ${name}; defragmentation would block ${name} until that finishes`;
   return [
     refused('foreign-snapshot', message, {
       member: name,
-      hint: 'stop that program: a backup in cron, or a hanging `etcdctl snapshot save`',
+      hint: 'stop that client, such as a backup cron job or a hung `etcdctl snapshot save`',
     }),
   ];
 }
@@ -148,8 +147,8 @@ function longFreeze(member: MemberState, view: View): readonly Check[] {
   const { name, dbSizeInUse, rate } = member;
   const predictedMs = predictedFreezeMs(member);
   if (predictedMs <= view.policy.maxFreezeMs) return [];
-  const speed = rate.learned ? 'at its earlier speed' : 'at a usual speed';
-  const message = `${name} would be frozen for ${formatDurationShort(predictedMs)} (${formatBytes(dbSizeInUse)} ${speed}); maintenance.maxFreeze is ${formatDurationShort(view.policy.maxFreezeMs)}`;
+  const speed = rate.learned ? 'at its measured speed' : 'at a typical speed';
+  const message = `${name} would be blocked for ${formatDurationShort(predictedMs)} (${formatBytes(dbSizeInUse)} ${speed}); maintenance.maxFreeze is ${formatDurationShort(view.policy.maxFreezeMs)}`;
   const override = isConfirmed(view)
     ? '--yes allows this'
     : window.configured && window.open
@@ -158,7 +157,7 @@ function longFreeze(member: MemberState, view: View): readonly Check[] {
   if (override !== undefined) return [checkOf('freeze-too-long', 'overridden', `${message}; ${override}`, { member: name })];
   const hint = ({ due }: ByHand): string =>
     window.configured
-      ? `it waits for the maintenance window${due === undefined ? '' : `; ${due} does not`}`
+      ? `wait for the maintenance window${due === undefined ? '' : `, or run ${due} now`}`
       : `set \`maintenance.window\`, or raise \`maintenance.maxFreeze\`${due === undefined ? '' : `, or use ${due}`}`;
   return [refused('freeze-too-long', message, { member: name, hint, againMs: window.nextMs })];
 }
@@ -168,11 +167,11 @@ function outsideWindow(member: MemberState, view: View): readonly Check[] {
   // Near the quota there is no time to wait.
   if (!window.configured || window.open || isConfirmed(view) || isNearQuota(sizesOf(member), view.policy)) return [];
   const { name } = member;
-  const message = `${name} is not near its quota, so it waits for the maintenance window`;
+  const message = `${name} is not near its quota, so its defragmentation waits for the maintenance window`;
   return [
     refused('outside-window', message, {
       member: name,
-      hint: ({ due }) => due && `${due} does not wait`,
+      hint: ({ due }) => due && `to defragment now, run ${due}`,
       againMs: window.nextMs,
     }),
   ];

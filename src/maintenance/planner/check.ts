@@ -1,31 +1,31 @@
-/** The verdict of one rule on one step, and what follows from several of them. */
+/** The verdict of one rule on one step, and the decision that follows from several verdicts. */
 import type { Action, Gate, Rule } from './types.ts';
 
-/** `defrag` includes a move of the leader. `orphans`: disarm the alarms of removed members. */
+/** `defrag` includes the leadership transfer. `orphans` means disarming the alarms of removed members. */
 export type Purpose = 'defrag' | 'compaction' | 'disarm' | 'orphans';
 
-/** Commands that would not be refused now, in backticks. Undefined: each would be. */
+/** Commands that would not be refused now, in backticks. A field is undefined if its command would be refused. */
 export interface ByHand {
-  /** `defrag --all`, under NOSPACE with all flags that the cure needs. */
+  /** `defrag --all`, under NOSPACE with all the flags that recovery needs. */
   readonly all: string | undefined;
   /** `defrag`, for the members that cross a threshold. */
   readonly due: string | undefined;
 }
 
-/** A hint that names a command asks first whether that would be refused too. */
+/** A hint that suggests a command is a function, so that it can omit a command that would also be refused. */
 export type Hint = string | ((byHand: ByHand) => string | undefined);
 
 export interface Check extends Gate {
   readonly hint?: Hint | undefined;
-  /** When the refusal may end by itself. */
+  /** When the refusal may clear automatically. */
   readonly againMs?: number | undefined;
 }
 
 export interface Decision {
   readonly action?: Action;
-  /** All rules that were asked, in a stable order. */
+  /** All rules that were evaluated, in a stable order. */
   readonly checks: readonly Check[];
-  /** Those that explain why something is not done. */
+  /** The checks that explain why something is not done. */
   readonly reasons: readonly Check[];
   /** Nothing is left to do. */
   readonly complete?: boolean;
@@ -49,12 +49,12 @@ export function isRefused({ verdict }: Check): boolean {
   return verdict === 'refused';
 }
 
-/** For steps that this refusal does not stop. */
+/** Downgrades a refusal to a warning, for steps that it does not stop. */
 export function warnedInstead(check: Check): Check {
   return isRefused(check) ? { ...check, verdict: 'warned' } : check;
 }
 
-/** The decision that the refusals among these checks demand, or undefined if every rule agrees. */
+/** Returns the decision that follows from the refusals among these checks, or undefined if there are none. */
 export function refusalAmong(checks: readonly Check[]): Decision | undefined {
   const reasons = checks.filter(isRefused);
   return reasons.length === 0 ? undefined : { checks, reasons };
@@ -64,7 +64,7 @@ export function unlessRefused(action: Action, checks: readonly Check[]): Decisio
   return refusalAmong(checks) ?? { action, checks, reasons: [] };
 }
 
-/** All of the first, and the others whose rule is new. */
+/** Returns all of `first`, plus those of `others` whose rule is not in `first`. */
 export function joined(first: readonly Check[], others: readonly Check[]): readonly Check[] {
   return [...first, ...others.filter(({ rule }) => !first.some((each) => each.rule === rule))];
 }

@@ -16,7 +16,7 @@ import { NOW_MS } from '../../../test/support/plans.ts';
 import { plan } from './plan.ts';
 import type { ClusterState, MemberState, Policy } from './types.ts';
 
-describe('compaction by hand', () => {
+describe('manual compaction', () => {
   const request = compactRequest({ revisions: 50 });
 
   test('goes as far as requested, and waits until every member has finished', () => {
@@ -77,7 +77,7 @@ describe('routine compaction', () => {
     past: { ...long().past, compaction: { atMs: NOW_MS - HOUR_MS, revision } },
   });
 
-  test('keeps the wanted history, and comes before defragmentation', () => {
+  test('keeps the configured history, and runs before defragmentation', () => {
     expect(inShort(plan(long(), KEEP, ROUTINE))).toBe('compact 30000');
     expect(stepsOf(plan({ ...long(), members: clusterOf(3).members }, KEEP, ROUTINE))).toEqual([
       'compact 30000',
@@ -90,7 +90,7 @@ describe('routine compaction', () => {
     expect(inShort(plan(long({ marks }), POLICY, ROUTINE))).toBe('compact 12345');
   });
 
-  test('happens only for a thousand revisions, and for a tenth of what stays', () => {
+  test('runs only for at least a thousand revisions and a tenth of the kept history', () => {
     const of = (changes: Partial<ClusterState>, keep: number): ReturnType<typeof plan> =>
       plan(long(changes), { ...POLICY, keep: { revisions: keep } }, ROUTINE);
     expect(inShort(of(ours(28_000n), 20_000))).toBe('compact 30000');
@@ -114,7 +114,7 @@ describe('routine compaction', () => {
     expect(inShort(plan(long({ kubernetes: true }), { ...KEEP, compaction: 'on' }, ROUTINE))).toBe('compact 30000');
   });
 
-  test('is left to etcd, if another program has compacted further within a day', () => {
+  test('is left to etcd if another client has compacted further within a day', () => {
     const other = { ...ours(4000n), compactRevision: 4001n };
     const made = plan(long(other), KEEP, ROUTINE);
     expect(made).toMatchObject({ action: undefined, complete: true });

@@ -1,4 +1,4 @@
-/** Whether to compact the history, and how far: as routine, by hand, or to cure NOSPACE. */
+/** Decides whether to compact the history and how far: routinely, on request, or to recover from NOSPACE. */
 import { formatDurationShort } from '../../config/units.ts';
 import { checkOf, isRefused, refused, unlessRefused, type Check, type Decision } from './check.ts';
 import { awaitCompaction, compacting } from './defragmentation.ts';
@@ -10,10 +10,10 @@ import { sizesInCure, wouldFill } from './thresholds.ts';
 import type { Action, ClusterState, Keep } from './types.ts';
 import { isCompacted, type View } from './view.ts';
 
-/** A compaction reads the whole index of every member. Fewer revisions are not worth that. */
+/** A compaction reads the whole index on every member, which is not worthwhile for fewer revisions. */
 const WORTH_REVISIONS = 1000n;
 const WORTH_PART = 10n;
-/** etcd compacts by itself every few minutes or hours, so a person did an older compaction. */
+/** etcd's auto-compaction runs every few minutes or hours, so an older compaction was a manual one. */
 const STALE_MS = 24 * 3_600_000;
 
 export function routineCompaction(view: View): Decision {
@@ -28,7 +28,7 @@ export function routineCompaction(view: View): Decision {
   const gain = target.revision - (state.compactRevision ?? 0n);
   const part = (state.revision - target.revision) / WORTH_PART;
   const worth = part > WORTH_REVISIONS ? part : WORTH_REVISIONS;
-  if (gain < worth) return settled(refused('not-needed', `${gain} revisions could be compacted, and ${worth} are worth it`));
+  if (gain < worth) return settled(refused('not-needed', `only ${gain} revisions could be compacted, and the minimum is ${worth}`));
   return compact(target.revision, `${gain} revisions are older than ${keepText(policy.keep)}`, gates);
 }
 
@@ -42,7 +42,7 @@ export function requestedCompaction(keep: Keep, yes: boolean, view: View): Decis
       : [
           yes
             ? checkOf('kubernetes-compacts', 'overridden', `${message}; --yes allows this`)
-            : refused('kubernetes-compacts', message, { hint: '`--yes` compacts all the same' }),
+            : refused('kubernetes-compacts', message, { hint: 'use `--yes` to compact anyway' }),
         ];
   const target = compactTo(keep, view.state);
   if (target.rule !== undefined) {
@@ -54,9 +54,9 @@ export function requestedCompaction(keep: Keep, yes: boolean, view: View): Decis
 }
 
 /**
- * Compacts for the cure of NOSPACE, on Kubernetes too: its own compaction begins with a write,
- * which etcd refuses now. The first compaction of a round keeps some history. If that frees too
- * little, all history goes.
+ * Compacts for NOSPACE recovery. This applies to Kubernetes too, because its own compaction starts with a write, which
+ * etcd now rejects. The first compaction of a round keeps some history. If that frees too little, all history is
+ * removed.
  * @returns undefined if nothing is left to compact
  */
 export function emergencyCompaction(view: View): Decision | undefined {
@@ -66,14 +66,14 @@ export function emergencyCompaction(view: View): Decision | undefined {
     const [a = 0n, b = 0n] = [compactTo({ revisions }, view.state).revision, compactTo({ ms }, view.state).revision];
     const target = a > b ? a : b;
     if (target > 0n) {
-      const why = `NOSPACE is armed: only ${revisions} revisions or ${formatDurationShort(ms)} of history stay`;
+      const why = `NOSPACE is active: keeping only ${revisions} revisions or ${formatDurationShort(ms)} of history`;
       return compact(target, why, gatesFor('compaction', view));
     }
   }
   return binding.emergencyKeep ? undefined : wholeCompaction(view);
 }
 
-/** To the newest revision: once in a round, and only if a member is too full otherwise. */
+/** Compacts to the newest revision, at most once per round and only if a member would otherwise remain too full. */
 function wholeCompaction(view: View): Decision | undefined {
   const { state, down, degraded } = view;
   if (!isHistoryTooMuch(view)) return undefined;
@@ -83,7 +83,7 @@ function wholeCompaction(view: View): Decision | undefined {
   // The running compaction may free enough.
   if (isRefused(compacting(view))) return afterCompaction(view, gates);
   const gone = state.revision - (state.compactRevision ?? 0n);
-  const why = `too little is free, so all history goes: ${gone} revision${gone === 1n ? '' : 's'}. Watches and paged lists that are behind start again`;
+  const why = `too little space is free, so all history is removed: ${gone} revision${gone === 1n ? '' : 's'}. Watches and paginated lists that are behind must restart`;
   const isDaemonAlone = down.length > 0 && degraded && view.request.kind === 'routine';
   const own = [...newestRevisionWarnings(view), sameRevision(view), ...(isDaemonAlone ? [saved(view)] : [])];
   return compact(state.revision, why, [...gates, ...own], true);
@@ -100,10 +100,10 @@ export function configuredHistory(view: View): readonly Check[] {
   const { state, policy } = view;
   if (!policy.binding.emergencyKeep || !isHistoryTooMuch(view)) return [];
   const { revisions, ms } = policy.emergencyKeep;
-  const message = `maintenance.emergencyKeep (${formatDurationShort(ms)}) and maintenance.emergencyKeepRevisions (${revisions}) are set, so the revisions from ${state.compactRevision ?? 0n} to ${state.revision} stay`;
+  const message = `maintenance.emergencyKeep (${formatDurationShort(ms)}) and maintenance.emergencyKeepRevisions (${revisions}) are set, so revisions ${state.compactRevision ?? 0n} to ${state.revision} are kept`;
   return [
     refused('keeps-everything', message, {
-      hint: ({ all }) => `lower them${all === undefined ? '' : `, or keep nothing for once: ${all}`}`,
+      hint: ({ all }) => `lower these options${all === undefined ? '' : `, or remove all history this once: ${all}`}`,
     }),
   ];
 }
@@ -113,7 +113,7 @@ function compact(revision: bigint, why: string, checks: readonly Check[], newest
   return unlessRefused(action, checks);
 }
 
-/** A compaction goes on after etcd has answered. It is over when no member compacts any more. */
+/** A compaction continues after etcd has responded. It has finished when no member is compacting. */
 function afterCompaction(view: View, gates: readonly Check[]): Decision {
   const running = compacting(view);
   const checks = [...gates, running];
@@ -122,7 +122,7 @@ function afterCompaction(view: View, gates: readonly Check[]): Decision {
   return { ...(shut.length > 0 ? {} : { action: awaitCompaction(view) }), checks, reasons: [...shut, running] };
 }
 
-/** Undefined if Kubernetes certainly does not compact. */
+/** Returns undefined if it is certain that Kubernetes does not compact this cluster. */
 function kubernetesText({ kubernetes }: ClusterState): string | undefined {
   if (kubernetes === false) return undefined;
   return kubernetes === true
@@ -133,18 +133,18 @@ function kubernetesText({ kubernetes }: ClusterState): string | undefined {
 function leftToOthers({ policy, state }: View): Check | undefined {
   if (policy.compaction === 'off') return refused('compaction-off', 'maintenance.compaction is off');
   if (policy.compaction === 'on') return undefined;
-  const hint = '`maintenance.compaction: on` compacts all the same';
+  const hint = 'set `maintenance.compaction: on` to compact anyway';
   const kubernetes = kubernetesText(state);
   if (kubernetes !== undefined) return refused('kubernetes-compacts', kubernetes, { hint });
   const { compactRevision, revision: newest, marks, past, nowMs } = state;
   if (compactRevision === undefined) {
-    const message = 'the compacted revision cannot be read, so it is unknown whether etcd compacts by itself';
+    const message = 'cannot read the compacted revision, so it is unknown whether etcd compacts automatically';
     return refused('compact-revision-unknown', message, { hint: 'set `maintenance.compaction` to `on` or `off`' });
   }
   const ours = past.compaction?.revision ?? 0n;
   const isStale = marks.some(({ timeMs, revision }) => revision >= compactRevision && revision <= newest && nowMs - timeMs >= STALE_MS);
   if (compactRevision <= ours || isStale) return undefined;
-  const message = `etcd or another program compacts this cluster: it is at revision ${compactRevision}, and etcd-warden compacted up to ${ours}`;
+  const message = `etcd or another client compacts this cluster: the compacted revision is ${compactRevision}, and etcd-warden compacted up to ${ours}`;
   return refused('etcd-compacts', message, { hint });
 }
 

@@ -32,7 +32,7 @@ const DOWN: Partial<MemberState> = {
   gauges: undefined,
 };
 
-/** The state after the compaction of the cure. */
+/** Returns the state after the recovery's compaction. */
 function compacted(state: ClusterState): ClusterState {
   return { ...state, compactRevision: state.revision };
 }
@@ -54,7 +54,7 @@ interface Try {
   readonly compactRevision?: string;
 }
 
-/** `m2` was defragmented earlier. */
+/** Returns the state after an earlier defragmentation of `m2`. */
 function tried(state: ClusterState, attempt: Try): ClusterState {
   const { afterBytes, nowBytes = afterBytes, ageMs = 0, tookMs = 1000, revision = '5000' } = attempt;
   const { compactRevision = String(state.compactRevision) } = attempt;
@@ -63,7 +63,7 @@ function tried(state: ClusterState, attempt: Try): ClusterState {
   return withPast({ ...state, members }, { defrags: { '2a': defrag } });
 }
 
-describe('the cure of NOSPACE', () => {
+describe('NOSPACE recovery', () => {
   const full = fullCluster(3, { revision: 50_000n, compactRevision: 100n });
 
   test('compacts, defragments every member, the leader last, and disarms', () => {
@@ -75,7 +75,7 @@ describe('the cure of NOSPACE', () => {
     }
   });
 
-  test('compacts on Kubernetes too, and if routine compaction is off', () => {
+  test('compacts even on Kubernetes, and even if routine compaction is off', () => {
     expect(inShort(plan({ ...full, kubernetes: true }, { ...POLICY, compaction: 'off' }, ROUTINE))).toBe('compact 40000');
   });
 
@@ -86,7 +86,7 @@ describe('the cure of NOSPACE', () => {
     expect(inShort(plan(full, { ...POLICY, emergencyKeep: { revisions: 0, ms: 0 } }, ROUTINE))).toBe('compact 49999');
   });
 
-  test('compacts once in a round, and only if there is older history', () => {
+  test('compacts once per round, and only if there is older history', () => {
     const once = withPast(full, { compaction: { atMs: NOW_MS, revision: 40_000n } });
     expect(inShort(plan(once, POLICY, ROUTINE))).toBe('defrag 2a');
     expect(inShort(plan(compacted(full), POLICY, ROUTINE))).toBe('defrag 2a');
@@ -94,12 +94,12 @@ describe('the cure of NOSPACE', () => {
     expect(inShort(plan(withPast(full, { compaction: { atMs: NOW_MS - 1, revision: 30_000n } }), POLICY, ROUTINE))).toBe('compact 40000');
   });
 
-  test('does not defragment while any member compacts', () => {
+  test('does not defragment while any member is compacting', () => {
     const busy = compacted(fullCluster(3, { each: (number) => ({ compacting: number === 3 }) }));
     expect(inShort(plan(busy, POLICY, ROUTINE))).toBe('await 3a');
   });
 
-  test('ignores window, cooldown and maxFreeze, because the cluster accepts no writes', () => {
+  test('ignores window, cooldown and maxFreeze, because the cluster rejects writes', () => {
     const state = compacted(
       withPast(
         fullCluster(3, {
@@ -114,11 +114,11 @@ describe('the cure of NOSPACE', () => {
     expect(inShort(plan(state, POLICY, ROUTINE))).toBe('defrag 2a');
   });
 
-  test('refuses releases with dangerous bugs', () => {
+  test('refuses etcd versions with dangerous bugs', () => {
     expect(rulesOf(plan(compacted(fullCluster(3, { each: () => ({ version: '3.5.4' }) })), POLICY, ROUTINE))).toEqual(['version-hazard']);
   });
 
-  test('leaves out a member that is below its threshold', () => {
+  test('skips a member that is below its threshold', () => {
     const state = compacted(fullCluster(3, { each: (number) => (number === 2 ? TIDY : {}) }));
     expect(stepsOf(plan(state, POLICY, ROUTINE))).toEqual(['defrag 3a', 'move 1a>2a', 'defrag 1a', 'disarm 1a']);
   });
@@ -144,23 +144,22 @@ describe('the cure of NOSPACE', () => {
     }
   });
 
-  test('repeats such a try only after a change of the revisions or the file, and in the daemon after a pause', () => {
+  test('repeats that trial only after the revisions or the file have changed, and in the daemon only after a backoff', () => {
     const stale = compacted(fullCluster(3, { each: () => ({ dbSize: 2050 * MIB, dbSizeInUse: 2050 * MIB }) }));
     const deleted = tried(stale, { afterBytes: 2040 * MIB, ageMs: HOUR_MS, revision: '4000' });
     const grown = tried(stale, { afterBytes: 1900 * MIB, ageMs: HOUR_MS, nowBytes: 2045 * MIB });
-    // After a compaction by hand, the bytes in use stay out of date until the next commits.
+    // After a manual compaction, the bytes in use remain stale until the next commits.
     const compactedSince = tried(stale, { afterBytes: 2040 * MIB, ageMs: HOUR_MS, compactRevision: '4000' });
     for (const state of [deleted, grown, compactedSince]) expect(inShort(plan(state, POLICY, ROUTINE))).toBe('defrag 2a');
-    // The last try took 10 s. If leases expire all the time, the member is frozen for a tenth of
-    // the time at most.
+    // The last trial took 10 s. If leases expire constantly, the member is blocked for at most a tenth of the time.
     const soon = tried(stale, { afterBytes: 2040 * MIB, ageMs: 90_000, revision: '4000', tookMs: 10_000 });
     expect(plan(soon, POLICY, ROUTINE).action).toBeUndefined();
     expect(inShort(plan(soon, POLICY, ALL))).toBe('defrag 2a');
-    // Once in a round, even if the cluster changes.
+    // The trial runs once per round, even if the cluster changes.
     expect(plan(tried(stale, { afterBytes: 2040 * MIB, revision: '4000' }), POLICY, ALL).action).toBeUndefined();
   });
 
-  test('does not disarm while a member is at its threshold, with a hint', () => {
+  test('does not disarm while a member is at its threshold, and gives a hint', () => {
     const hopeless = { dbSize: 1650 * MIB, dbSizeInUse: 1640 * MIB };
     const state = compacted(fullCluster(3, { each: (number) => (number === 2 ? hopeless : TIDY) }));
     const made = plan(tried(state, { afterBytes: 1650 * MIB, ageMs: HOUR_MS }), POLICY, ROUTINE);
@@ -173,7 +172,7 @@ describe('the cure of NOSPACE', () => {
     expect(rulesOf(made)).toContain('nothing-to-gain');
   });
 
-  test('does not disarm while a learner is too full, because it would arm NOSPACE again', () => {
+  test('does not disarm while a learner is too full, because it would raise NOSPACE again', () => {
     const state = compacted(fullCluster(4, { each: (number) => (number === 4 ? { voter: false, readMs: undefined } : TIDY) }));
     expect(plan(state, POLICY, ROUTINE)).toMatchObject({
       action: undefined,
@@ -181,7 +180,7 @@ describe('the cure of NOSPACE', () => {
     });
   });
 
-  test('freezes no member if that cannot end NOSPACE', () => {
+  test('defragments no member if that cannot clear NOSPACE', () => {
     const live = (bytes: number): ClusterState => ({ ...full, live: { keys: 5, bytes, whole: true } });
     for (const request of [ROUTINE, ALL]) {
       const made = plan(live(1700 * MIB), POLICY, request);
@@ -195,13 +194,13 @@ describe('the cure of NOSPACE', () => {
       cannotEndNospace: true,
       refusals: expect.arrayContaining([expect.objectContaining({ rule: 'above-threshold', member: 'm4' })]),
     });
-    // A compaction freezes no member, and the obstacle may end meanwhile.
+    // A compaction blocks no member, and the obstacle may clear in the meantime.
     const down = withDown(full, 3);
     expect(plan(down, POLICY, ALL)).toMatchObject({ action: { kind: 'compact' }, cannotEndNospace: true });
     expect(plan(compacted(down), POLICY, ALL).action).toBeUndefined();
   });
 
-  test('tells whether history or live data fills the members', () => {
+  test('reports whether history or live data fills the members', () => {
     const bound = { ...POLICY, binding: { ...POLICY.binding, emergencyKeep: true } };
     const hint = (bytes: number, state: ClusterState): string =>
       plan({ ...state, live: { keys: 5, bytes, whole: true } }, bound, ROUTINE).refusals[0]!.hint!;
@@ -213,13 +212,13 @@ describe('the cure of NOSPACE', () => {
     const triedAt = (compactRevision: bigint): ClusterState =>
       tried({ ...young, compactRevision }, { afterBytes: 2040 * MIB, ageMs: HOUR_MS });
     expect(hint(10 * MIB, triedAt(4900n))).toMatch(
-      /^most of it is history, not live keys: `etcd-warden defrag --all --yes --no-coordinate` compacts it/,
+      /^most of the space is taken by history, not live keys: `etcd-warden defrag --all --yes --no-coordinate` compacts it/,
     );
-    expect(hint(10 * MIB, triedAt(5000n))).toMatch(/^only 10\.0 MiB are live keys, so start the members again/);
-    expect(hint(1700 * MIB, triedAt(4900n))).toMatch(/^delete keys/);
+    expect(hint(10 * MIB, triedAt(5000n))).toMatch(/^live keys take only 10\.0 MiB, so restart the members/);
+    expect(hint(1700 * MIB, triedAt(4900n))).toMatch(/^delete unneeded keys/);
   });
 
-  test('disarms once in an hour in the daemon if little was freed, and at once with --yes', () => {
+  test('disarms once per hour in the daemon if little was freed, and immediately with --yes', () => {
     const state = (minutesAgo: number): ClusterState =>
       withPast(compacted(fullCluster(3, { each: () => ({ dbSize: 1500 * MIB, dbSizeInUse: 1400 * MIB }) })), {
         disarmedMs: NOW_MS - minutesAgo * MINUTE_MS,
@@ -235,7 +234,7 @@ describe('the cure of NOSPACE', () => {
     }
   });
 
-  test('disarms again at once if half of every quota is free, because keys were deleted', () => {
+  test('disarms again immediately if half of every quota is free, because keys were deleted', () => {
     const state = withPast(compacted(fullCluster(3, { each: () => ({ dbSize: 512 * MIB, dbSizeInUse: 500 * MIB }) })), {
       disarmedMs: NOW_MS - 2 * MINUTE_MS,
     });
@@ -244,24 +243,24 @@ describe('the cure of NOSPACE', () => {
     expect(rulesOf(plan(one, POLICY, ROUTINE))).toContain('disarm-too-soon');
   });
 
-  test('ends with the disarming of each alarm by the id of its member', () => {
+  test('ends by disarming each alarm by its member ID', () => {
     const state = { ...compacted(fullCluster(3, { each: () => TIDY })), alarms: [NO_SPACE('3a'), NO_SPACE('1a'), NO_SPACE('3a')] };
     expect(inShort(plan(state, POLICY, ROUTINE))).toBe('disarm 1a 3a');
     const cured = withPast({ ...state, alarms: [] }, { disarmedMs: NOW_MS });
     expect(plan(cured, POLICY, ALL)).toMatchObject({ action: undefined, complete: true });
-    // The answer also says why members were left out.
+    // The result also explains why members were skipped.
     expect(rulesOf(plan(cured, POLICY, ALL))).toEqual(['done', 'not-needed']);
     expect(plan(cured, POLICY, ROUTINE)).toMatchObject({ action: undefined, complete: true });
   });
 
-  test('is not all that was asked if NOSPACE came in between: then the other members follow', () => {
+  test('is followed by the remaining members if NOSPACE was raised during a requested defragmentation', () => {
     const asked = { ...ALL, unarmed: true };
     const defrags = { '2a': { atMs: NOW_MS + 1, tookMs: 1, beforeBytes: 900 * MIB, afterBytes: 300 * MIB, inUseBytes: 300 * MIB } };
     const state = { ...compacted(fullCluster(3, { each: () => TIDY })), nowMs: NOW_MS + 2 };
     expect(stepsOf(plan(withPast(state, { defrags }), POLICY, asked))).toEqual(['disarm 1a', 'defrag 3a', 'move 1a>2a', 'defrag 1a']);
   });
 
-  test.each([1, 2])('includes clusters with %i voters, because they accept no writes anyway', (voters) => {
+  test.each([1, 2])('includes clusters with %i voters, because they reject writes anyway', (voters) => {
     const steps = voters === 1 ? ['defrag 1a leading'] : ['defrag 2a', 'move 1a>2a', 'defrag 1a'];
     const small = fullCluster(voters, { revision: 50_000n, compactRevision: 100n });
     for (const request of [ROUTINE, ALL]) expect(stepsOf(plan(small, POLICY, request))).toEqual(['compact 40000', ...steps, 'disarm 1a']);
@@ -277,7 +276,7 @@ describe('the cure of NOSPACE', () => {
     expect(stepsOf(plan(single, bound, ALL))).toEqual(['compact 40000', 'defrag 1a leading', 'disarm 1a']);
   });
 
-  test('without lock and election, needs metrics or --yes before a freeze', () => {
+  test('needs metrics or --yes before a defragmentation if there is neither a lock nor an active daemon', () => {
     const dark = (elected: boolean): ClusterState =>
       compacted(
         fullCluster(3, {
@@ -298,7 +297,7 @@ describe('the cure of NOSPACE', () => {
     expect(verdictOf(byHand, 'foreign-snapshot')).toBe('overridden');
   });
 
-  test('does not begin for named members, or without --all', () => {
+  test('does not start for named members, or without --all', () => {
     expect(stepsOf(plan(full, POLICY, defragRequest({ members: ['2a'], yes: true })))).toEqual(['defrag 2a']);
     expect(stepsOf(plan(full, POLICY, defragRequest({ worthwhile: true })))).not.toContain('disarm 1a');
   });
@@ -314,10 +313,10 @@ describe('history that fills the members', () => {
   const FULL = { dbSize: 2050 * MIB, dbSizeInUse: 2040 * MIB, revision: 5000n };
   const young = fullCluster(3, { each: () => FULL, compactRevision: 4900n });
 
-  test('is removed completely if the rest is too much, and the plan tells how much', () => {
+  test('is removed completely if too much remains, and the plan reports how much', () => {
     const made = plan(young, POLICY, ROUTINE);
     expect(inShort(made)).toBe('compact 5000');
-    expect(made.action).toMatchObject({ newest: true, why: expect.stringContaining('all history goes: 100 revisions') as string });
+    expect(made.action).toMatchObject({ newest: true, why: expect.stringContaining('all history is removed: 100 revisions') as string });
     expect(stepsOf(made)).toEqual(['compact 5000', 'defrag 2a', 'defrag 3a', 'move 1a>2a', 'defrag 1a', 'disarm 1a']);
   });
 
@@ -328,27 +327,27 @@ describe('history that fills the members', () => {
     expect(inShort(plan(once, POLICY, ROUTINE))).toBe('compact 50000');
     const enough = { ...once, members: once.members.map((member) => ({ ...member, dbSizeInUse: 100 * MIB })) };
     expect(inShort(plan(enough, POLICY, ROUTINE))).toBe('defrag 2a');
-    // Meanwhile clients delete keys, or leases expire.
+    // In the meantime, clients delete keys or leases expire.
     const whole = withPast({ ...once, revision: 50_001n }, { compaction: { atMs: NOW_MS, revision: 50_000n, newest: true } });
     expect(inShort(plan(whole, POLICY, ROUTINE))).toBe('defrag 2a');
   });
 
-  test('stays if a person has set emergencyKeep, except with --yes by hand', () => {
+  test('is kept if emergencyKeep is configured, except in a manual run with --yes', () => {
     const bound = { ...POLICY, binding: { ...POLICY.binding, emergencyKeep: true } };
     const made = plan(tried(young, { afterBytes: 2040 * MIB }), bound, ROUTINE);
     expect(made).toMatchObject({ action: undefined, complete: false });
     expect(made.refusals.find(({ rule }) => rule === 'keeps-everything')).toMatchObject({
-      message: expect.stringMatching(/maintenance\.emergencyKeep \(10m\).*from 4900 to 5000 stay/) as string,
+      message: expect.stringMatching(/maintenance\.emergencyKeep \(10m\).*revisions 4900 to 5000 are kept/) as string,
       hint: expect.stringContaining('defrag --all --yes') as string,
     });
   });
 
-  test('stays without NOSPACE, and without a request for the cure', () => {
+  test('is kept without NOSPACE, and if recovery was not requested', () => {
     for (const request of [ROUTINE, ALL]) expect(stepsOf(plan({ ...young, alarms: [] }, POLICY, request))).not.toContain('compact 5000');
     expect(stepsOf(plan(young, POLICY, defragRequest({ members: ['2a'], yes: true })))).toEqual(['defrag 2a']);
   });
 
-  test('stays if the newest revision is unclear', () => {
+  test('is kept if the newest revision is uncertain', () => {
     const apart = { ...young, members: young.members.map((member) => (member.id === '3a' ? { ...member, revision: 4990n } : member)) };
     const made = plan(apart, POLICY, ROUTINE);
     expect(rulesOf(made)).toEqual(['revisions-differ']);
@@ -357,12 +356,12 @@ describe('history that fills the members', () => {
     expect(inShort(plan(withDown(young, 3), POLICY, DEGRADED))).toBe('compact 5000');
   });
 
-  test('stays while a compaction still runs', () => {
+  test('is kept while a compaction is still running', () => {
     const busy = { ...young, members: young.members.map((member) => ({ ...member, compacting: member.id === '3a' })) };
     expect(inShort(plan(busy, POLICY, ROUTINE))).toBe('await 3a');
   });
 
-  test('causes two warnings about older releases', () => {
+  test('causes two warnings about older etcd versions', () => {
     const namedOf = (version: string): string[] => {
       const state = { ...young, members: young.members.map((member) => ({ ...member, version })) };
       return plan(state, POLICY, ROUTINE).gates.flatMap(({ message }) => /#17780|#19179/.exec(message)?.[0] ?? []);
@@ -375,7 +374,7 @@ describe('history that fills the members', () => {
   });
 });
 
-describe('snapshots that are read during the cure', () => {
+describe('snapshots that are read during NOSPACE recovery', () => {
   const reading = (streaming: readonly number[], nowMs = NOW_MS): ClusterState => {
     const gauges = { snapshotStreams: 0, hashCalls: 0, defragInflight: false, raftSnapshotInflight: false, startedMs: NOW_MS - HOUR_MS };
     const each = (number: number): Partial<MemberState> => ({ gauges: { ...gauges, snapshotStreams: streaming.includes(number) ? 1 : 0 } });
@@ -403,7 +402,7 @@ describe('members with an unknown quota', () => {
   const unknown = (dbSize: number, dbSizeInUse: number): ClusterState =>
     fullCluster(3, { each: () => ({ dbSize, dbSizeInUse, revision: 5000n, quota: { bytes: 2048 * MIB, source: 'default' } }) });
 
-  test('count as full at their present size, even far below the default', () => {
+  test('count as full at their current size, even far below the default', () => {
     expect(stepsOf(plan(unknown(512 * MIB, 500 * MIB), POLICY, ROUTINE))[0]).toBe('compact 5000');
     expect(inShort(plan(compacted(unknown(512 * MIB, 100 * MIB)), POLICY, ROUTINE))).toBe('defrag 2a');
     // Another process has freed the space, and only the alarm is left.
@@ -419,7 +418,7 @@ describe('members with an unknown quota', () => {
     ).toBe('disarm 1a');
   });
 
-  test('count as cured after a defragmentation, even far above the default', () => {
+  test('count as recovered after a defragmentation, even far above the default', () => {
     const big = compacted(unknown(8000 * MIB, 3000 * MIB));
     expect(inShort(plan(big, POLICY, ROUTINE))).toBe('defrag 2a');
     const past = { atMs: NOW_MS, tookMs: 1000, beforeBytes: 8000 * MIB, afterBytes: 3000 * MIB, inUseBytes: 3000 * MIB, revision: '5000' };
@@ -432,7 +431,7 @@ describe('members with an unknown quota', () => {
 describe('members without data', () => {
   const ABSENT: Partial<MemberState> = { ...DOWN, error: 'it was added, but has never been started', neverStarted: true };
 
-  test('a learner that never started delays no round, and a silent one delays no cure', () => {
+  test('a learner that never started delays no round, and an unreachable learner does not delay NOSPACE recovery', () => {
     const steps = ['defrag 2a', 'defrag 3a', 'move 1a>2a', 'defrag 1a', 'disarm 1a'];
     const learner = (changes: Partial<MemberState>) => (number: number) => (number === 4 ? { ...changes, voter: false } : {});
     expect(stepsOf(plan(compacted(fullCluster(4, { each: learner(ABSENT) })), POLICY, ROUTINE))).toEqual(steps);
@@ -441,12 +440,12 @@ describe('members without data', () => {
     expect(rulesOf(plan(clusterOf(4, { each: learner(DOWN) }), POLICY, ROUTINE))).toEqual(['learner-catching-up']);
   });
 
-  test('a learner that is too full is reported with a hint, because etcd defragments no learners', () => {
+  test('a learner that is too full is reported with a hint, because etcd does not defragment learners', () => {
     const state = compacted(fullCluster(4, { each: (number) => (number === 4 ? { voter: false, readMs: undefined } : TIDY) }));
     expect(plan(state, POLICY, ROUTINE).refusals.find(({ member }) => member === 'm4')?.hint).toContain('member remove m4');
   });
 
-  test('a voter that never started counts for the majority, but cannot be too full', () => {
+  test('a voter that never started counts toward quorum, but cannot be too full', () => {
     const four = (changes: Partial<MemberState>): ClusterState =>
       compacted(fullCluster(4, { each: (number) => (number === 4 ? ABSENT : changes) }));
     expect(plan(four({}), POLICY, ROUTINE).refusals[0]).toMatchObject({
@@ -458,8 +457,8 @@ describe('members without data', () => {
   });
 });
 
-describe('the cure on releases with etcd #20271', () => {
-  test('does not wait after a start or for metrics, because an up-to-date voter receives no database', () => {
+describe('NOSPACE recovery on versions affected by etcd #20271', () => {
+  test('does not wait after a restart or for metrics, because an up-to-date voter receives no raft snapshot', () => {
     const started = { snapshotStreams: 0, hashCalls: 0, defragInflight: false, raftSnapshotInflight: false, startedMs: NOW_MS - 1 };
     for (const gauges of [started, undefined]) {
       const state = compacted(fullCluster(3, { each: () => ({ version: '3.4.23', gauges }) }));
@@ -473,13 +472,13 @@ describe('the cure on releases with etcd #20271', () => {
     expect(rulesOf(plan(sent, POLICY, ROUTINE))).toEqual(['raft-snapshot']);
   });
 
-  test('ignores the bug in a cluster of one member', () => {
+  test('ignores the bug in a single-member cluster', () => {
     const alone = clusterOf(1, { each: () => ({ version: '3.4.23', gauges: undefined }) });
     expect(inShort(plan(alone, { ...POLICY, allowSingleMember: true }, ROUTINE))).toBe('defrag 1a leading');
   });
 });
 
-describe('the cure with a member down', () => {
+describe('NOSPACE recovery with a member down', () => {
   const full = withDown(fullCluster(3, { revision: 50_000n, compactRevision: 100n }), 3);
 
   test('compacts, then stops with two ways to continue', () => {
@@ -495,7 +494,7 @@ describe('the cure with a member down', () => {
     }
   });
 
-  test('--degraded defragments the others one by one, and disarms although one size is unknown', () => {
+  test('--degraded defragments the other members one at a time, and disarms although one size is unknown', () => {
     const made = plan(full, POLICY, DEGRADED);
     expect(stepsOf(made)).toEqual(['compact 40000', 'defrag 2a', 'move 1a>2a', 'defrag 1a', 'disarm 1a']);
     const next = plan(compacted(full), POLICY, DEGRADED);
@@ -515,7 +514,7 @@ describe('the cure with a member down', () => {
     expect(inShort(plan(stale, POLICY, DEGRADED))).toBe('disarm 1a');
     expect(last.gates.find(({ rule }) => rule === 'member-down')).toMatchObject({
       verdict: 'overridden',
-      message: expect.stringContaining('may arm NOSPACE again'),
+      message: expect.stringContaining('may raise NOSPACE again'),
     });
   });
 
@@ -526,11 +525,11 @@ describe('the cure with a member down', () => {
     expect(plan(room, POLICY, DEGRADED).action).toBeUndefined();
     expect(plan(room, POLICY, DEGRADED).refusals[0]).toMatchObject({
       rule: 'member-down',
-      hint: 'start it, or replace it: `etcd-warden member replace m3`',
+      hint: 'start m3, or replace it: `etcd-warden member replace m3`',
     });
   });
 
-  test('stops with --degraded if a silent member may be frozen', () => {
+  test('stops with --degraded if an unresponsive member may be defragmenting', () => {
     const silent = (gauges: MemberState['gauges']): ClusterState => {
       const state = compacted(full);
       return { ...state, members: state.members.map((member) => (member.reachable ? member : { ...member, silent: true, gauges })) };
@@ -541,7 +540,7 @@ describe('the cure with a member down', () => {
     expect(made.refusals[0]).toMatchObject({
       rule: 'member-down',
       member: 'm3',
-      message: expect.stringContaining('may be frozen') as string,
+      message: expect.stringContaining('may be blocked') as string,
     });
     expect(plan(silent({ ...known, defragInflight: undefined }), POLICY, DEGRADED).action).toBeUndefined();
     expect(plan(silent(known), POLICY, DEGRADED).action?.kind).toBe('defrag');
@@ -564,20 +563,20 @@ describe('the cure with a member down', () => {
   });
 });
 
-describe('the daemon cures without a member that is down', () => {
+describe("the daemon's NOSPACE recovery without a member that is down", () => {
   const STOPPED = { ...DOWN, stopped: true };
   const SAVED: ClusterState['backup'] = { atMs: NOW_MS - MINUTE_MS, revision: 4990n, noSpace: true };
   const without = (changes: Partial<ClusterState> = {}, down: Partial<MemberState> = STOPPED): ClusterState =>
     compacted(fullCluster(3, { each: (number) => (number === 3 ? down : {}), backup: SAVED, ...changes }));
 
-  test('one member at a time, the leader last, if a verified backup was taken after the alarm', () => {
+  test('defragments one member at a time, the leader last, if a verified backup was taken after the alarm', () => {
     const made = plan(without(), POLICY, ROUTINE);
     expect(stepsOf(made)).toEqual(['defrag 2a', 'move 1a>2a', 'defrag 1a', 'disarm 1a']);
     expect(verdictOf(made, 'member-down')).toBe('overridden');
     expect(verdictOf(made, 'quorum-at-risk')).toBe('overridden');
   });
 
-  test('not before that backup, unless the last one has all writes', () => {
+  test('waits for that backup, unless the last backup contains all writes', () => {
     const disarmedMs = NOW_MS - 30_000;
     for (const state of [
       without({ backup: undefined }),
@@ -588,33 +587,33 @@ describe('the daemon cures without a member that is down', () => {
       expect(rulesOf(plan(state, POLICY, ROUTINE))).toEqual(['not-saved']);
     }
     expect(inShort(plan(without({ backup: { ...SAVED, noSpace: false, revision: 5000n } }), POLICY, ROUTINE))).toBe('defrag 2a');
-    // Nor does it remove all history before.
+    // Nor does the daemon remove all history before that backup.
     const young = without({ backup: undefined, compactRevision: 4900n });
     const full = { ...young, compactRevision: 4900n, members: young.members.map((each) => ({ ...each, dbSizeInUse: each.dbSize })) };
     expect(plan(full, POLICY, ROUTINE)).toMatchObject({ action: undefined, refusals: [{ rule: 'not-saved' }] });
   });
 
-  test('not if the member may be frozen, or if two are down', () => {
+  test('does not run if the member may be defragmenting, or if two members are down', () => {
     for (const down of [{ ...DOWN, silent: true }, DOWN, { ...STOPPED, neverStarted: true }])
       expect(rulesOf(plan(without({}, down), POLICY, ROUTINE))).toContain('member-down');
     const two = compacted(fullCluster(5, { each: (number) => (number > 3 ? STOPPED : {}), backup: SAVED }));
     expect(plan(two, POLICY, ROUTINE)).toMatchObject({ action: undefined });
   });
 
-  test('not if the member ended while it was defragmented, nor does a person with --degraded', () => {
+  test('does not run if the member exited during its defragmentation, not even manually with --degraded', () => {
     const ended = { atMs: NOW_MS - 2 * MINUTE_MS, member: '3a' };
     for (const request of [ROUTINE, DEGRADED]) {
       const made = plan(withPast(without(), { ended }), POLICY, request);
       expect(made).toMatchObject({ action: undefined, refusals: [{ rule: 'member-down', member: 'm3' }] });
-      expect(made.refusals[0]?.hint).toMatch(/full disk.*start it/);
-      // Another member is down, or it was defragmented since.
+      expect(made.refusals[0]?.hint).toMatch(/full disk.*start m3/);
+      // A different member is down, or the member has been defragmented since.
       expect(plan(withPast(without(), { ended: { ...ended, member: '2a' } }), POLICY, request).action?.kind).toBe('defrag');
       const later = { atMs: NOW_MS - MINUTE_MS, tookMs: 1, beforeBytes: 1, afterBytes: 1, inUseBytes: 1 };
       expect(plan(withPast(without(), { ended, defrags: { '3a': later } }), POLICY, request).action?.kind).toBe('defrag');
     }
   });
 
-  test('not if the others are not level, or if the cluster would stop for too long', () => {
+  test('does not run if the other members are at different revisions, or if the cluster would pause for too long', () => {
     const apart = without();
     const members = apart.members.map((member) => (member.id === '2a' ? { ...member, revision: 4000n } : member));
     expect(rulesOf(plan({ ...apart, members }, POLICY, ROUTINE))).toEqual(['revisions-differ']);
@@ -624,7 +623,7 @@ describe('the daemon cures without a member that is down', () => {
     expect(made.action).toBeUndefined();
   });
 
-  test('and defragments the member at once when it returns above its quota', () => {
+  test('defragments the member immediately when it returns above its quota', () => {
     const returned = clusterOf(3, {
       each: (number) => (number === 3 ? { dbSize: 2050 * MIB, dbSizeInUse: 1000 * MIB } : TIDY),
       past: {
@@ -642,7 +641,7 @@ describe('the daemon cures without a member that is down', () => {
 });
 
 describe('alarms of removed members', () => {
-  test('are disarmed by their ids in a separate step, which needs only a leader', () => {
+  test('are disarmed by their IDs in a separate step, which needs only a leader', () => {
     const state = withDown(fullCluster(3, { alarms: [NO_SPACE('dead'), NO_SPACE('beef'), NO_SPACE('1a')] }), 3);
     for (const request of [ROUTINE, ALL, DISARM]) expect(inShort(plan(state, POLICY, request))).toBe('disarm beef dead orphans');
     const made = plan(
@@ -659,7 +658,7 @@ describe('alarms of removed members', () => {
     expect(made).toMatchObject({ action: undefined, complete: false });
   });
 
-  test.each(['0', '', '0000'])('do not include an alarm with the id %j', (memberId) => {
+  test.each(['0', '', '0000'])('do not include an alarm with the ID %j', (memberId) => {
     const made = plan({ ...compacted(fullCluster(3, { each: () => TIDY })), alarms: [NO_SPACE(memberId)] }, POLICY, ROUTINE);
     expect(made).toMatchObject({ action: undefined, complete: false });
     expect(made.refusals[0]).toMatchObject({ rule: 'not-armed', hint: expect.stringContaining('etcdctl') });
@@ -667,14 +666,14 @@ describe('alarms of removed members', () => {
     expect(inShort(plan(besides, POLICY, ROUTINE))).toBe('disarm 2a');
   });
 
-  test('do not include a member that answers without being listed', () => {
+  test('do not include a member that responds without being listed', () => {
     const state = { ...compacted(fullCluster(3, { each: () => TIDY })), alarms: [NO_SPACE('4a')] };
     const unlisted = clusterOf(4, { each: () => ({ ...TIDY, voter: false }) }).members[3]!;
     expect(inShort(plan({ ...state, members: [...state.members, unlisted] }, POLICY, ROUTINE))).toBe('disarm 4a');
   });
 });
 
-describe('disarming by hand', () => {
+describe('manual disarming', () => {
   test('works if every member is below its threshold', () => {
     const state = fullCluster(3, { each: () => TIDY });
     expect(plan(state, POLICY, DISARM)).toMatchObject({ action: { kind: 'disarm', members: ['1a'], orphans: false }, complete: false });
@@ -690,7 +689,7 @@ describe('disarming by hand', () => {
     expect(inShort(plan(state, POLICY, DISARM))).toBe('disarm 1a');
   });
 
-  test('succeeds if no alarm is armed', () => {
+  test('succeeds if no alarm is active', () => {
     const corrupt = { ...clusterOf(3), alarms: [{ type: 'CORRUPT', memberId: '1a' }] as const };
     expect(plan(corrupt, POLICY, DISARM)).toMatchObject({ complete: false, refusals: [{ rule: 'not-armed' }, { rule: 'corrupt-alarm' }] });
     expect(plan(clusterOf(3), POLICY, DISARM)).toMatchObject({ action: undefined, complete: true, refusals: [{ rule: 'not-armed' }] });

@@ -1,6 +1,6 @@
 /**
- * The cure of NOSPACE: wait for snapshots that are being read, compact, defragment every member
- * that is too full, disarm. Each step begins only when the one before is done.
+ * NOSPACE recovery: wait for snapshots that are being read, compact, defragment every member that is too full, and
+ * disarm. Each step starts only when the previous one has finished.
  */
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
 import { checkOf, joined, passed, refusalAmong, refused, unlessRefused, type ByHand, type Check, type Decision } from './check.ts';
@@ -12,7 +12,7 @@ import { isNearQuota, quotaShareOf, shareText, sizesForDisarming, sizesInCure } 
 import type { AlarmState } from './types.ts';
 import { isNobody, isStreaming, isWithin, memberCommand, type View } from './view.ts';
 
-/** From the start of the round. A stalled reader must not prevent the cure forever. */
+/** Measured from the start of the round. A stalled reader must not block recovery forever. */
 const LONGEST_WAIT_MS = 2 * 60_000;
 
 export function cure(view: View): Decision {
@@ -29,7 +29,7 @@ export function cure(view: View): Decision {
   return { ...last, checks: joined(last.checks, rolling.checks), reasons: [...last.reasons, ...history, ...rolling.reasons] };
 }
 
-/** Until readers of older snapshots are done, etcd cannot reuse the pages of a compaction. */
+/** etcd cannot reuse the pages that a compaction frees until readers of older snapshots have finished. */
 function snapshotWait(view: View): Decision | undefined {
   const atMostMs = view.request.since + LONGEST_WAIT_MS - view.state.nowMs;
   const members = view.voters.filter(isStreaming).map(({ id }) => id);
@@ -38,10 +38,10 @@ function snapshotWait(view: View): Decision | undefined {
   return unlessRefused({ kind: 'await-snapshot', members, atMostMs }, checks);
 }
 
-/** Alarms of removed members stay armed (etcd #14379). @returns undefined if there are none */
+/** Alarms of removed members remain active (etcd #14379). @returns undefined if there are none */
 export function orphanDisarming(view: View): Decision | undefined {
   if (view.orphans.length === 0) return undefined;
-  return disarm(view.orphans, true, 'NOSPACE is armed for removed members', gatesFor('orphans', view));
+  return disarm(view.orphans, true, 'NOSPACE is active for removed members', gatesFor('orphans', view));
 }
 
 export function disarming(view: View): Decision {
@@ -56,11 +56,11 @@ function disarm(alarms: readonly AlarmState[], orphans: boolean, why: string, ch
 
 function withoutMember({ noSpace }: View): readonly Check[] {
   if (!noSpace.every(({ memberId }) => isNobody(memberId))) return [];
-  const message = 'NOSPACE is armed for member id 0, which is no member';
-  return [refused('not-armed', message, { hint: 'a person must have armed it; `etcdctl alarm disarm` removes it' })];
+  const message = 'NOSPACE is active for member ID 0, which is not a member';
+  return [refused('not-armed', message, { hint: 'the alarm must have been raised manually; `etcdctl alarm disarm` clears it' })];
 }
 
-/** Learners count too: they apply every write, and arm the alarm as well. */
+/** Learners count too: they apply every write, and can also raise the alarm. */
 function aboveThreshold(view: View): readonly Check[] {
   const { members, policy } = view;
   const limit = shareText(policy.quotaShare);
@@ -69,24 +69,24 @@ function aboveThreshold(view: View): readonly Check[] {
   return full.map((member) => {
     const { name, dbSize, dbSizeInUse, quota, voter } = member;
     const quotaText = `${formatBytes(sizesForDisarming(member, view).quotaBytes!)} (${quota.source})`;
-    const message = `${name} has ${formatBytes(dbSize)}, not below ${limit} of its quota of ${quotaText}; ${formatBytes(dbSizeInUse)} are in use`;
+    const message = `the database of ${name} is ${formatBytes(dbSize)}, which is not below ${limit} of its quota of ${quotaText}; ${formatBytes(dbSizeInUse)} are in use`;
     const hint = voter
-      ? (byHand: ByHand) => `${wayToSpace(view, byHand)}, or start the members with a larger --quota-backend-bytes`
-      : `etcd defragments no learners: promote it, or remove it and add it again (${memberCommand('remove', name, view)})`;
+      ? (byHand: ByHand) => `${wayToSpace(view, byHand)}, or restart the members with a larger --quota-backend-bytes`
+      : `etcd does not defragment learners: promote the learner, or remove it and add it again (${memberCommand('remove', name, view)})`;
     return refused('above-threshold', message, { member: name, hint });
   });
 }
 
-/** If little was freed, more frequent disarmings would only hide that the quota is too small. */
+/** If little was freed, disarming more often would only hide that the quota is too small. */
 const DISARM_EVERY_MS = 3_600_000;
-/** Of each quota. Then the cluster has room again, because keys were deleted or history was removed. */
+/** With this share of every quota free, the cluster has space again, because keys were deleted or history was removed. */
 const ROOM_SHARE = 0.5;
 
 function tooSoon(view: View): Check {
   const { state, request } = view;
   const { disarmedMs } = state.past;
   if (disarmedMs === undefined || !isWithin(disarmedMs, DISARM_EVERY_MS, state.nowMs))
-    return passed('disarm-too-soon', 'NOSPACE was not disarmed a short time ago');
+    return passed('disarm-too-soon', 'NOSPACE was not disarmed recently');
   const share = Math.max(
     0,
     ...view.members.filter(({ reachable }) => reachable).map((member) => quotaShareOf(sizesForDisarming(member, view))),
@@ -94,14 +94,14 @@ function tooSoon(view: View): Check {
   const ago = formatDurationShort(Math.max(0, state.nowMs - disarmedMs));
   if (share <= 1 - ROOM_SHARE)
     return passed('disarm-too-soon', `NOSPACE was disarmed ${ago} ago, but only ${shareText(share)} of the quota is used now`);
-  const message = `NOSPACE was disarmed ${ago} ago and is armed again, and ${shareText(share)} of the quota is still used`;
+  const message = `NOSPACE was disarmed ${ago} ago and is active again, and ${shareText(share)} of the quota is still used`;
   if (request.kind !== 'routine' && request.yes) return checkOf('disarm-too-soon', 'overridden', `${message}; --yes allows this`);
   return refused(
     'disarm-too-soon',
-    `${message}; the daemon disarms it once in ${formatDurationShort(DISARM_EVERY_MS)}, or when half is free`,
+    `${message}; the daemon disarms it at most once every ${formatDurationShort(DISARM_EVERY_MS)}, unless half of the quota is free`,
     {
       hint: ({ all }) =>
-        `find the client that writes so much, delete its keys, or raise the quota${all === undefined ? '' : `; ${all} does not wait`}`,
+        `find the client that fills the database, delete its keys, or raise the quota${all === undefined ? '' : `; to recover without waiting, run ${all}`}`,
       againMs: disarmedMs + DISARM_EVERY_MS,
     },
   );

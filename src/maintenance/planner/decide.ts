@@ -1,6 +1,4 @@
-/**
- * Chooses the next step of a round, or says why there is none, before hints name commands (plan.ts).
- */
+/** Chooses the next step of a round, or explains why there is none. plan.ts then adds commands to the hints. */
 import { isRefused, joined, refused, type Check, type Decision } from './check.ts';
 import { candidatesAmong } from './candidates.ts';
 import { requestedCompaction, routineCompaction } from './compaction.ts';
@@ -12,7 +10,7 @@ import { gatesFor } from './gates.ts';
 import type { Action, ClusterState, Plan, PlannedStep, Policy, RoundRequest } from './types.ts';
 import { isCure, mayBeFrozen, viewOf, wasInRound, withClockSetBack, type View } from './view.ts';
 
-/** Enough for a cluster of nine members, which needs 22. */
+/** This is enough for a nine-member cluster, which needs 22 steps. */
 const MOST_STEPS = 40;
 
 export interface Decided extends Omit<Plan, 'refusals' | 'gates'> {
@@ -40,7 +38,10 @@ export function decided(state: ClusterState, policy: Policy, request: RoundReque
   };
 }
 
-/** The metrics of a frozen member still answer. Only if no metrics can be read, its silence has to be enough. */
+/**
+ * A member still serves its metrics during defragmentation. Only if no metrics can be read does an unresponsive member
+ * count as defragmenting.
+ */
 function isFrozenElsewhere({ members, down, noSpace }: View): boolean {
   if (members.some(({ gauges }) => gauges !== undefined)) return members.some(({ gauges }) => gauges?.defragInflight === true);
   return noSpace.length > 0 && down.some(mayBeFrozen);
@@ -60,7 +61,7 @@ function decide(view: View): Decision {
   }
 }
 
-/** Compaction comes first: it may free space that defragmentation then gives back. */
+/** Compaction comes first: it may free space that defragmentation then reclaims. */
 function routine(view: View): Decision {
   const compaction = routineCompaction(view);
   // The size of a member that is down is unknown.
@@ -82,7 +83,7 @@ function byHand(view: View, request: RoundRequest & { kind: 'defrag' }): Decisio
     if (view.noSpace.length > 0) return cure(view);
     if (request.unarmed !== true && wasInRound(view.state.past.disarmedMs, view)) {
       const others = candidatesAmong(view.up, 'cure', view).flatMap(({ checks }) => checks.filter(isRefused));
-      const { reasons, ...end } = finished('NOSPACE was cured in this round');
+      const { reasons, ...end } = finished('NOSPACE recovery finished in this round');
       return { ...end, reasons: [...reasons, ...others] };
     }
   }
@@ -92,10 +93,12 @@ function byHand(view: View, request: RoundRequest & { kind: 'defrag' }): Decisio
   const all = worthwhile ? view.up : view.voters;
   const chosen = members === 'all' ? all : view.members.filter(({ id }) => members.includes(id));
   const found = defragmentation(chosen, worthwhile ? 'worthwhile' : 'asked', view);
-  return found.complete === true && found.reasons.length === 0 ? finished('every requested member is defragmented', found.checks) : found;
+  return found.complete === true && found.reasons.length === 0
+    ? finished('all requested members have been defragmented', found.checks)
+    : found;
 }
 
-/** Wrong names are refused before any member is frozen. */
+/** Invalid members are refused before any member is defragmented. */
 function unfitAmong(ids: readonly string[], { members }: View): readonly Check[] {
   return [...new Set(ids)].sort().flatMap((id) => {
     const member = members.find((each) => each.id === id);
@@ -106,13 +109,13 @@ function unfitAmong(ids: readonly string[], { members }: View): readonly Check[]
     const { name, voter } = member;
     return voter
       ? []
-      : refused('learner', `${name} is a learner; etcd defragments no learners`, { member: name, hint: 'promote it first' });
+      : refused('learner', `${name} is a learner, and etcd does not defragment learners`, { member: name, hint: 'promote it first' });
   });
 }
 
 function nothingArmed(view: View): Decision {
   if (wasInRound(view.state.past.disarmedMs, view)) return finished('NOSPACE was disarmed in this round');
-  const check = refused('not-armed', 'NOSPACE is not armed');
+  const check = refused('not-armed', 'NOSPACE is not active');
   // The user may have meant CORRUPT.
   const corrupt = gatesFor('disarm', view).filter((each) => isRefused(each) && each.rule === 'corrupt-alarm');
   return { checks: [check, ...corrupt], reasons: [check, ...corrupt], complete: corrupt.length === 0 };
@@ -122,7 +125,7 @@ function finished(message: string, checks: readonly Check[] = []): Decision {
   return { checks, reasons: [refused('done', message)], complete: true };
 }
 
-/** The whole round, if every step succeeds. `reasons` say why it ends. */
+/** Simulates the whole round, assuming that every step succeeds. `reasons` explain why it ends. */
 function foresee(
   { state, policy, request }: View,
   first: Action | undefined,
@@ -143,8 +146,8 @@ function stepOf(action: Action): PlannedStep {
 }
 
 /**
- * Why the cure cannot end NOSPACE, even if every step succeeds. Then no member is frozen for it.
- * The daemon stops only for live keys, because other obstacles may pass while it works.
+ * Returns why recovery cannot clear NOSPACE even if every step succeeds. In that case no member is defragmented. The
+ * daemon stops only for live keys, because other obstacles may clear while it works.
  */
 function whyNospaceStays(view: View, { action }: Decision): readonly Check[] | undefined {
   const { request, noSpace } = view;
@@ -157,7 +160,7 @@ function whyNospaceStays(view: View, { action }: Decision): readonly Check[] | u
   return steps.length === MOST_STEPS || steps.some((step) => step.action.kind === 'disarm') ? undefined : reasons;
 }
 
-/** Keeps only steps that do no harm, such as a compaction that keeps some history. */
+/** Keeps only harmless steps, such as a compaction that retains some history. */
 function withoutFreeze({ action, checks }: Decision, reasons: readonly Check[]): Decision {
   const isHarmless = action?.kind.startsWith('await-') === true || (action?.kind === 'compact' && action.newest !== true);
   const isUseful = isHarmless && !reasons.some(({ rule }) => rule === 'live-data');

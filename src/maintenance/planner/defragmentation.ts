@@ -1,12 +1,10 @@
 /**
- * Chooses the next member to defragment: followers first, those with the most free space first of
- * all.
+ * Chooses the next member to defragment: followers first, starting with the one that has the most free space.
  *
- * WHY THE LEADER IS DEFRAGMENTED LAST. A member answers no request while it is defragmented. A
- * frozen leader still sends heartbeats, because raft does not need the database for them. So no
- * other member takes over, and no lease is renewed in the whole cluster. Therefore the leader waits
- * until all others are done. Then it hands leadership to a healthy voter, and is defragmented as a
- * follower.
+ * The leader is defragmented last. A member serves no requests during defragmentation. A blocked leader still sends
+ * heartbeats, because raft does not need the database for them. No other member takes over, so no lease is renewed in
+ * the whole cluster. The leader therefore waits until all other members are done, transfers leadership to a healthy
+ * voter, and is defragmented as a follower.
  */
 import { SLOW_READ_MS, successorAmong } from '../../etcd/voters.ts';
 import { candidatesAmong, isReady, isSettled, type Candidate, type Reason } from './candidates.ts';
@@ -17,7 +15,7 @@ import { freeBytes } from './thresholds.ts';
 import type { Action, MemberState, Rule } from './types.ts';
 import { lagOf, namesOf, type View } from './view.ts';
 
-/** A person must see these, even if there is nothing to defragment. */
+/** An operator must see these refusals even if there is nothing to defragment. */
 export const GRAVE: ReadonlySet<Rule> = new Set<Rule>(['corrupt-alarm', 'members-disagree', 'no-quorum']);
 
 export function defragmentation(members: readonly MemberState[], reason: Reason, view: View): Decision {
@@ -49,7 +47,7 @@ export function compacting({ members }: View): Check {
   const busy = members.filter((member) => member.compacting);
   return busy.length === 0
     ? passed('compacting', 'no member is compacting')
-    : refused('compacting', `still compacting: ${namesOf(busy)}`, { hint: 'it ends by itself' });
+    : refused('compacting', `still compacting: ${namesOf(busy)}`, { hint: 'wait until the compaction finishes' });
 }
 
 function nextAmong(candidates: readonly Candidate[], view: View): Action | Check | undefined {
@@ -62,12 +60,12 @@ function nextAmong(candidates: readonly Candidate[], view: View): Action | Check
   const { id: from, name } = last.member;
   const successor = successorOf(from, candidates, view);
   if (successor !== undefined) {
-    const why = `${name} leads and needs a defragmentation; ${successor.name} is healthy and up to date`;
+    const why = `${name} is the leader and needs defragmentation; ${successor.name} is healthy and up to date`;
     return { kind: 'move-leader', from, to: successor.id, why };
   }
-  return refused('leader-stays', `${name} leads, and no other voter is healthy and fast enough to take over`, {
+  return refused('leader-stays', `${name} is the leader, and no other voter is healthy and fast enough to take over`, {
     member: name,
-    hint: 'repair the other voters first; a leader is frozen only if it is the only voter',
+    hint: 'repair the other voters first; a leader is defragmented only if it is the only voter',
   });
 }
 
@@ -79,9 +77,9 @@ function successorOf(leader: string, candidates: readonly Candidate[], view: Vie
 }
 
 /**
- * Free bytes, in steps of a quarter. Members hold the same data, and their sizes differ slightly at
- * each look. Without the steps, two daemons could choose different members, and the last look
- * before a freeze could reject the plan.
+ * Ranks free bytes in buckets of 25 %. Members hold the same data, and their sizes differ slightly at each probe.
+ * Without the buckets, two daemons could choose different members, and the last probe before a defragmentation could
+ * invalidate the plan.
  */
 function gainRank(member: MemberState): number {
   return Math.floor(Math.log(freeBytes(member) + 1) / Math.log(1.25));

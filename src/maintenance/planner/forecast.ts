@@ -1,35 +1,35 @@
-/** Foretells when a member reaches its quota, from its recent growth. */
+/** Predicts from its recent growth when a member will reach its quota. */
 
 export interface SizeSample {
   readonly timeMs: number;
   readonly dbSize: number;
-  /** Undefined if only the file's size is known, for example from a manifest. */
+  /** Undefined if only the file size is known, for example from a backup manifest. */
   readonly dbSizeInUse?: number | undefined;
 }
 
 export interface Forecast {
   /** Negative if the database shrinks. */
   readonly bytesPerDay: number;
-  /** In ms since 1970. Undefined without a quota or without growth. */
+  /** In ms since the Unix epoch. Undefined if there is no quota or no growth. */
   readonly reachedMs: number | undefined;
   /** Time between the first and the last sample. */
   readonly spanMs: number;
 }
 
 const DAY_MS = 24 * 3_600_000;
-/** A shorter time shows the effect of one compaction, not growth. */
+/** A shorter span shows the effect of one compaction, not growth. */
 const MIN_SPAN_MS = 3_600_000;
 const MIN_SAMPLES = 6;
-/** Limits the work, which is a slope for every pair of samples. */
+/** Bounds the work, because a slope is computed for every pair of samples. */
 const MAX_SAMPLES = 150;
-/** A later time would leave the range of dates. */
+/** A later time could exceed the range of Date. */
 const FAR_MS = 100 * 365 * DAY_MS;
 
 /**
- * The file grows until it is defragmented. Against growth of the bytes in use, defragmentation does
- * not help. The one that reaches the quota first counts.
+ * Forecasts both the file size, which grows until the next defragmentation, and the bytes in use, which defragmentation
+ * does not reduce. Whichever reaches the quota first is returned.
  * @param sizes samples of one member, in any order
- * @param overMs only samples of the last `overMs` count
+ * @param overMs only samples from the last `overMs` are used
  * @returns undefined if there are too few samples
  */
 export function forecast(
@@ -45,7 +45,7 @@ export function forecast(
   return soonest(trends);
 }
 
-/** The forecast that reaches its quota first. If none does, the one with the most growth. */
+/** Returns the forecast that reaches its quota first or, if none does, the one with the fastest growth. */
 export function soonest<Found extends Pick<Forecast, 'bytesPerDay' | 'reachedMs'>>(forecasts: readonly Found[]): Found | undefined {
   return forecasts.toSorted((a, b) => (a.reachedMs ?? Infinity) - (b.reachedMs ?? Infinity) || b.bytesPerDay - a.bytesPerDay)[0];
 }
@@ -55,7 +55,7 @@ interface Point {
   readonly bytes: number;
 }
 
-/** The file shrinks only by a defragmentation or a restore. Earlier samples do not count. */
+/** The file shrinks only through a defragmentation or a restore. Samples from before that are ignored. */
 function sinceDrop(points: readonly Point[]): readonly Point[] {
   const drop = points.findLastIndex((point, index) => index > 0 && point.bytes < points[index - 1]!.bytes);
   return drop === -1 ? points : points.slice(drop);
@@ -74,7 +74,7 @@ function trendOf(points: readonly Point[], quota: number | undefined, nowMs: num
   return { bytesPerDay, reachedMs: perMs > 0 && inMs < FAR_MS ? Math.max(nowMs, Math.round(last.timeMs + inMs)) : undefined, spanMs };
 }
 
-/** The median of the slopes of all pairs (Theil–Sen). Single compactions hardly change it. */
+/** The median of the slopes of all pairs (Theil–Sen). Individual compactions barely affect it. */
 function medianSlope(points: readonly Point[]): number {
   const slopes: number[] = [];
   points.forEach((from, index) => {

@@ -1,9 +1,9 @@
-/** Foresees the cluster after a step, for dry runs. Real rounds look at the cluster instead. */
+/** Simulates the cluster state after a step, for dry runs. Real rounds probe the cluster instead. */
 import { predictedFreezeMs } from './rate.ts';
 import { sizesOf, wouldFill } from './thresholds.ts';
 import type { Action, ClusterState, MemberState, Past, Policy } from './types.ts';
 
-/** Each step takes some time, so that steps of this round differ from earlier ones. */
+/** Each step advances the clock, so that steps of this round can be distinguished from earlier ones. */
 const STEP_MS = 1;
 
 export function after(action: Action, before: ClusterState, policy: Policy): ClusterState {
@@ -43,14 +43,14 @@ export function after(action: Action, before: ClusterState, policy: Policy): Clu
   }
 }
 
-/** Assumes that a compaction frees enough, unless the live keys alone are too many. */
+/** Assumes that a compaction frees enough space, unless the live keys alone are too large. */
 function emptied(member: MemberState, { live }: ClusterState, policy: Policy): MemberState {
   const { quota, dbSizeInUse } = member;
   if (quota.bytes === undefined || !wouldFill(dbSizeInUse, sizesOf(member), policy)) return member;
   return { ...member, dbSizeInUse: Math.max(live?.bytes ?? 0, Math.ceil(quota.bytes * policy.quotaShare) - 1) };
 }
 
-/** Under NOSPACE, a member can report too many bytes in use, so more space may come back. */
+/** Under NOSPACE, a member can overreport its bytes in use, so more space may be reclaimed. */
 function defragmented(member: MemberState, state: ClusterState, policy: Policy): MemberState {
   const armed = state.alarms.some(({ type }) => type === 'NOSPACE');
   const { dbSizeInUse } = armed ? emptied(member, state, policy) : member;

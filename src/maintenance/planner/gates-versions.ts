@@ -1,22 +1,22 @@
-/** Rules about known bugs in releases of etcd. The table of bugs is in src/etcd-bugs.ts. */
+/** Rules about known bugs in etcd versions. The table of bugs is in src/etcd-bugs.ts. */
 import { formatDurationShort } from '../../config/units.ts';
 import { type Affected, bugsOf, bugText, type EtcdBug } from '../../etcd-bugs.ts';
 import { checkOf, passed, refused, type Check, type Purpose } from './check.ts';
 import type { MemberState } from './types.ts';
 import { namesOf, type View } from './view.ts';
 
-/** Warnings about all members. `forbiddenFor` refuses single ones. */
+/** Returns warnings about all members. `forbiddenFor` refuses individual members. */
 export function versionGates(purpose: Purpose, view: View): readonly Check[] {
   if (purpose === 'compaction') return warnings(view.members, ['compaction']);
   return purpose === 'defrag' ? [...databaseOnItsWay(view), ...warnings(view.members, ['defragmentation', 'recovery', 'upgrade'])] : [];
 }
 
-/** Bugs that only a compaction to the newest revision meets. */
+/** Warns about bugs that only a compaction to the newest revision triggers. */
 export function newestRevisionWarnings({ members }: View): readonly Check[] {
   return warnings(members, ['newestCompaction']);
 }
 
-/** One check for each bug, with all members that have it. */
+/** Returns one check per bug, listing all affected members. */
 function warnings(members: readonly MemberState[], affected: readonly (keyof Affected)[]): readonly Check[] {
   const found = new Map<EtcdBug, MemberState[]>();
   for (const member of members.filter(({ reachable }) => reachable))
@@ -28,53 +28,52 @@ function warnings(members: readonly MemberState[], affected: readonly (keyof Aff
 }
 
 export function forbiddenFor({ name, version, reachable }: MemberState, view: View): readonly Check[] {
-  // The version of an unreachable member is unknown, and `member-down` refuses already.
+  // The version of an unreachable member is unknown, and `member-down` already refuses.
   if (!reachable) return [];
   return bugsOf(version)
     .filter(({ affects }) => affects.defragmentation === 'forbid')
     .map((bug) =>
-      unlessAllowed('version-hazard', name, bugText(bug, version), 'upgrade it; or, with a fresh backup, accept the risk', view),
+      unlessAllowed('version-hazard', name, bugText(bug, version), 'upgrade etcd, or take a fresh backup and accept the risk', view),
     );
 }
 
 /**
- * With etcd #20271, a member damages its database if it receives one from the leader during a
- * defragmentation. Metrics show such a transfer, and a member that has just started may still need
- * one.
+ * With etcd #20271, a member corrupts its database if it receives a raft snapshot from the leader during
+ * defragmentation. Metrics show such a transfer, and a member that has just started may still need one.
  */
 function databaseOnItsWay(view: View): readonly Check[] {
   const { restartQuietMs } = view.policy;
   const exposed = exposedMembers(view);
   const blind = exposed.filter(({ gauges }) => gauges?.raftSnapshotInflight === undefined || gauges.startedMs === undefined);
-  // If the clocks differ, the start may lie in the future. It then counts as a moment ago.
+  // With clock skew, the start time may be in the future. It then counts as a moment ago.
   const started = exposed.filter(({ gauges }) => gauges?.startedMs !== undefined && view.state.nowMs - gauges.startedMs < restartQuietMs);
   const why =
-    exposed.length === 0 ? 'no voter is exposed to etcd #20271' : `${namesOf(exposed)} have etcd #20271, and their metrics can be read`;
+    exposed.length === 0 ? 'no voter is exposed to etcd #20271' : `etcd #20271 affects ${namesOf(exposed)}, and the metrics can be read`;
   return [
     ...(blind.length === 0 ? [passed('version-unchecked', why)] : []),
     ...blind.map(({ name, version, gaugesError }) => {
-      const text = `${bugText(bugsOf(version).find(isQuiet)!, version)}; no metrics show whether that can happen now: ${gaugesError ?? 'this release has none'}`;
-      return unlessAllowed('version-unchecked', name, text, 'set `maintenance.metricsUrl`, upgrade it, or accept the risk', view);
+      const text = `${bugText(bugsOf(version).find(isQuiet)!, version)}; no metrics show whether that can happen now: ${gaugesError ?? 'this version does not expose them'}`;
+      return unlessAllowed('version-unchecked', name, text, 'set `maintenance.metricsUrl`, upgrade etcd, or accept the risk', view);
     }),
     ...(started.length === 0
-      ? [passed('restarted-lately', `no voter with etcd #20271 started within ${formatDurationShort(restartQuietMs)}`)]
+      ? [passed('restarted-lately', `no voter affected by etcd #20271 started in the last ${formatDurationShort(restartQuietMs)}`)]
       : []),
     ...started.map(({ name, version, gauges }) => {
       const startedMs = gauges!.startedMs!;
       const ago = formatDurationShort(Math.max(0, view.state.nowMs - startedMs));
       return refused(
         'restarted-lately',
-        `${name} started ${ago} ago and may still receive a database; etcd ${version} must not be defragmented then (etcd #20271)`,
-        { member: name, hint: 'wait, or upgrade it', againMs: startedMs + restartQuietMs },
+        `${name} started ${ago} ago and may still receive a raft snapshot; etcd ${version} must not be defragmented during that transfer (etcd #20271)`,
+        { member: name, hint: 'wait, or upgrade etcd', againMs: startedMs + restartQuietMs },
       );
     }),
   ];
 }
 
 /**
- * Voters with etcd #20271 that may receive a database. A linearizable read shows that a voter has
- * applied all that the leader has. For the cure this is enough, because the cluster accepts no
- * writes until it ends.
+ * Returns the voters affected by etcd #20271 that may receive a raft snapshot. A linearizable read shows that a voter
+ * has applied everything the leader has. For NOSPACE recovery this is enough, because the cluster rejects writes until
+ * recovery finishes.
  */
 function exposedMembers({ up, members, cures }: View): readonly MemberState[] {
   if (members.length === 1) return [];

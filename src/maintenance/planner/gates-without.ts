@@ -1,6 +1,7 @@
 /**
- * Rules for the daemon while it cures NOSPACE without a member that is down. Often the others are just a majority, so
- * each freeze stops the cluster for a moment. But it accepts no writes anyway, and the member may be away for days.
+ * Rules for the daemon while it recovers from NOSPACE with one member down. The remaining members are often a bare
+ * majority, so each defragmentation briefly pauses the cluster. But the cluster rejects writes anyway, and the member
+ * may be down for days.
  */
 import { formatDurationShort } from '../../config/units.ts';
 import { passed, refused, type Check, type Purpose } from './check.ts';
@@ -14,42 +15,44 @@ export function gatesWithoutMember(purpose: Purpose, view: View): readonly Check
   return purpose === 'defrag' ? [saved(view), sameRevision(view), shortFreezes(view)] : [];
 }
 
-/** If one more disk fails during a freeze, this backup has all data. */
+/** If another disk fails during defragmentation, this backup has all the data. */
 export function saved({ state, down }: View): Check {
   const { backup, past, revision } = state;
   const isLater = backup?.noSpace === true && backup.atMs > (past.disarmedMs ?? -Infinity);
-  if (backup !== undefined && (isLater || backup.revision === revision)) return passed('not-saved', 'a verified backup has all writes');
-  return refused('not-saved', `${namesOf(down)} is down, and no verified backup was taken since NOSPACE is armed`, {
-    hint: ({ all }) => `the daemon takes one now, and then continues${all === undefined ? '' : `; ${all} does not wait`}`,
+  if (backup !== undefined && (isLater || backup.revision === revision))
+    return passed('not-saved', 'a verified backup contains all writes');
+  return refused('not-saved', `${namesOf(down)} is down, and no verified backup has been taken since NOSPACE was raised`, {
+    hint: ({ all }) =>
+      `the daemon will take a backup now and then continue${all === undefined ? '' : `; to recover without waiting, run ${all}`}`,
   });
 }
 
 /**
- * With a member down, the others are the only ones that have the newest data. And after a bug (etcd #17780) a member
- * can be at an older revision: it would refuse a compaction to the newest one, and its data would differ from then on.
+ * With a member down, only the remaining members have the newest data. A bug (etcd #17780) can also leave a member at
+ * an older revision: it would reject a compaction to the newest revision, and its data would diverge from then on.
  */
 export function sameRevision({ members }: Pick<View, 'members'>): Check {
   const answering = members.filter(({ reachable }) => reachable);
   if (new Set(answering.map(({ revision }) => revision)).size <= 1)
     return passed('revisions-differ', 'all members report the same revision');
   const reported = answering.map(({ name, revision }) => `${name} ${revision}`).join(', ');
-  return refused('revisions-differ', `members report different revisions (${reported}), so the newest one is unclear`, {
-    hint: 'while clients delete keys this passes by itself; a member that stays behind has lost data: `etcd-warden member replace`',
+  return refused('revisions-differ', `members report different revisions (${reported}), so the newest revision is uncertain`, {
+    hint: 'if clients are deleting keys, this clears automatically; a member that stays behind has lost data: `etcd-warden member replace`',
   });
 }
 
-/** All of them, because the cure is in vain if one member cannot follow. */
+/** Checks all members up front, because recovery is pointless if one member cannot be defragmented. */
 function shortFreezes(view: View): Check {
   const { up, policy, state } = view;
   const due = up.filter((member) => !isDone(member, view) && isNearQuota(sizesInCure(member, view), policy));
   const longestMs = Math.max(0, ...due.map(predictedFreezeMs));
   const limit = formatDurationShort(policy.maxFreezeMs);
   if (longestMs <= policy.maxFreezeMs || (state.window.configured && state.window.open))
-    return passed('freeze-too-long', `no freeze exceeds maintenance.maxFreeze (${limit}), or the maintenance window is open`);
-  const message = `the cluster would stop for ${formatDurationShort(longestMs)}, because ${namesOf(view.down)} is down; maintenance.maxFreeze is ${limit}`;
+    return passed('freeze-too-long', `no pause exceeds maintenance.maxFreeze (${limit}), or the maintenance window is open`);
+  const message = `the cluster would pause for ${formatDurationShort(longestMs)}, because ${namesOf(view.down)} is down; maintenance.maxFreeze is ${limit}`;
   return refused('freeze-too-long', message, {
     hint: ({ all }) =>
-      `start ${namesOf(view.down)}, or raise \`maintenance.maxFreeze\`${all === undefined ? '' : `; ${all} does not wait`}`,
+      `start ${namesOf(view.down)}, or raise \`maintenance.maxFreeze\`${all === undefined ? '' : `; to recover without waiting, run ${all}`}`,
     againMs: state.window.nextMs,
   });
 }

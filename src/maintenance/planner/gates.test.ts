@@ -35,7 +35,7 @@ const REQUESTS: readonly RoundRequest[] = [
   DISARM,
 ];
 
-/** The state with changes to member 2. */
+/** Returns a cluster state with changes to member 2. */
 function second(changes: Partial<MemberState>, more: Parameters<typeof clusterOf>[1] = {}): ClusterState {
   return clusterOf(3, { ...more, each: (number) => ({ ...more.each?.(number), ...(number === 2 ? changes : {}) }) });
 }
@@ -60,7 +60,7 @@ describe('rules for the cluster', () => {
     );
   });
 
-  test.each(['1a', '0', 'ffff'])('refuse every request while CORRUPT is armed for member id %s', (memberId) => {
+  test.each(['1a', '0', 'ffff'])('refuse every request while CORRUPT is active for member ID %s', (memberId) => {
     for (const state of [clusterOf(3), fullCluster(3)]) {
       const alarmed = {
         ...state,
@@ -78,7 +78,7 @@ describe('rules for the cluster', () => {
     expect(plan(tidy, POLICY, ROUTINE)).toMatchObject({ complete: false, refusals: [{ rule: 'corrupt-alarm' }, {}, {}, {}, {}] });
   });
 
-  test('refuse every request while members disagree, with their names', () => {
+  test('refuse every request while members disagree, and name the members', () => {
     for (const request of REQUESTS) {
       const made = plan(
         { ...fullCluster(3), disagreement: { members: ['2a', 'm3', 'gone'], reason: 'twice at revision 5' } },
@@ -93,25 +93,25 @@ describe('rules for the cluster', () => {
     }
   });
 
-  test('do not call members equal when no backup could be read', () => {
+  test('do not report members as consistent when no backup could be read', () => {
     const { gates } = plan({ ...fullCluster(3), disagreement: 'unknown' }, POLICY, REQUESTS[0]!);
     expect(gates.find(({ rule }) => rule === 'members-disagree')).toMatchObject({ verdict: 'unchecked' });
   });
 
-  test('refuse every request while another process has the lock or the election', () => {
+  test('refuse every request while another process holds the lock or is the active daemon', () => {
     for (const detail of [undefined, 'wolf:12 is elected']) {
       for (const request of REQUESTS) {
         const made = plan({ ...fullCluster(3), lock: { state: 'elsewhere', detail, elected: false } }, POLICY, request);
         expect(made.action).toBeUndefined();
         expect(made.refusals[0]).toMatchObject({
           rule: 'lock-elsewhere',
-          message: detail ?? 'another process holds the lock of this cluster',
+          message: detail ?? 'another process holds the cluster lock',
         });
       }
     }
   });
 
-  test('allow work without the lock, with the reason', () => {
+  test('allow work without the lock, and give the reason', () => {
     const made = plan({ ...fullCluster(3), lock: { state: 'without', detail: 'NOSPACE refuses leases', elected: true } }, POLICY, ROUTINE);
     expect(made.action).toBeDefined();
     expect(made.gates.find(({ rule }) => rule === 'lock-elsewhere')).toMatchObject({
@@ -126,7 +126,7 @@ describe('rules for the cluster', () => {
     ).toBe('unchecked');
   });
 
-  test('refuse a defragmentation while another program reads a snapshot, and only warn before a compaction', () => {
+  test('refuse a defragmentation while another client reads a snapshot, and only warn before a compaction', () => {
     const state = second({ gauges: { ...GAUGES, snapshotStreams: 1 } });
     expect(plan(state, POLICY, ROUTINE)).toMatchObject({
       action: undefined,
@@ -137,7 +137,7 @@ describe('rules for the cluster', () => {
     expect(verdictOf(compaction, 'foreign-snapshot')).toBe('warned');
   });
 
-  test('refuse a defragmentation while another program asks for a hash, and only warn before a compaction', () => {
+  test('refuse a defragmentation while another client requests a hash, and only warn before a compaction', () => {
     const state = second({ gauges: { ...GAUGES, hashCalls: 1 } });
     for (const request of [ROUTINE, defragRequest({ yes: true })]) {
       const made = plan(state, POLICY, request);
@@ -147,7 +147,7 @@ describe('rules for the cluster', () => {
     expect(verdictOf(plan(state, POLICY, compactRequest({ revisions: 10 })), 'foreign-hash')).toBe('warned');
   });
 
-  test('are unchecked if the metrics cannot be read, with the reason', () => {
+  test('are unchecked if the metrics cannot be read, and give the reason', () => {
     const made = plan(second({ gauges: undefined, gaugesError: 'connection refused' }), POLICY, ROUTINE);
     expect(inShort(made)).toBe('defrag 2a');
     for (const rule of ['foreign-snapshot', 'foreign-hash', 'defrag-inflight', 'raft-snapshot'] as const)
@@ -160,7 +160,7 @@ describe('rules for the cluster', () => {
     });
   });
 
-  test('refuse every request during a defragmentation by another program', () => {
+  test('refuse every request during a defragmentation by another client', () => {
     for (const request of REQUESTS) {
       const made = plan(
         { ...second({ gauges: { ...GAUGES, defragInflight: true } }), alarms: [{ type: 'NOSPACE', memberId: '1a' }] },
@@ -172,23 +172,23 @@ describe('rules for the cluster', () => {
     }
   });
 
-  test('refuse every request, even --degraded, if a silent member is being defragmented', () => {
-    const frozen = second({ reachable: false, readMs: undefined, error: 'no answer', gauges: { ...GAUGES, defragInflight: true } });
+  test('refuse every request, even --degraded, if an unresponsive member is being defragmented', () => {
+    const frozen = second({ reachable: false, readMs: undefined, error: 'no response', gauges: { ...GAUGES, defragInflight: true } });
     const made = plan({ ...frozen, alarms: [{ type: 'NOSPACE', memberId: '1a' }] }, POLICY, defragRequest({ degraded: true, yes: true }));
     expect(made.action).toBeUndefined();
     expect(rulesOf(made)[0]).toBe('defrag-inflight');
   });
 
-  test('refuse every request without a leader, or if no voter answers', () => {
+  test('refuse every request without a leader, or if no voter responds', () => {
     const leaderless = clusterOf(3, { each: () => ({ leader: '' }) });
     const dark = clusterOf(3, { each: () => ({ reachable: false, readMs: undefined }) });
     for (const request of REQUESTS.slice(0, 4)) {
-      expect(plan(leaderless, POLICY, request).refusals[0]).toMatchObject({ rule: 'no-quorum', message: 'no voter knows a leader' });
-      expect(plan(dark, POLICY, request).refusals[0]).toMatchObject({ rule: 'no-quorum', message: 'no voter answers' });
+      expect(plan(leaderless, POLICY, request).refusals[0]).toMatchObject({ rule: 'no-quorum', message: 'no voter reports a leader' });
+      expect(plan(dark, POLICY, request).refusals[0]).toMatchObject({ rule: 'no-quorum', message: 'no voter responds' });
     }
   });
 
-  test('require that all voters name one voter as leader, in one term', () => {
+  test('require that all voters report the same voter as the leader, in the same term', () => {
     for (const changes of [{ leader: '2a' }, { leader: '' }, { raftTerm: 6n }])
       expect(rulesOf(plan(second(changes), POLICY, ROUTINE))).toContain('leader-unclear');
     expect(plan(clusterOf(3, { each: () => ({ leader: 'beef' }) }), POLICY, ROUTINE).refusals[0]).toMatchObject({
@@ -200,16 +200,16 @@ describe('rules for the cluster', () => {
     expect(rulesOf(plan(learnerLeads, { ...POLICY, allowSingleMember: true }, ROUTINE))).toContain('leader-unclear');
   });
 
-  test('require that every voter answers linearizable reads and is up to date', () => {
+  test('require that every voter serves linearizable reads and is up to date', () => {
     expect(rulesOf(plan(second({ reachable: false, readMs: undefined }), POLICY, ROUTINE))).toEqual(['member-down', 'quorum-at-risk']);
     // The version of a member that is down is unknown, so no bug is reported for it.
     const asked = plan(second({ reachable: false, readMs: undefined, version: '' }), POLICY, defragRequest({ yes: true }));
     expect(rulesOf(asked)).toEqual(['member-down', 'quorum-at-risk']);
     expect(plan(second({ readMs: undefined }), POLICY, ROUTINE).refusals[0]).toMatchObject({
       rule: 'member-slow',
-      message: expect.stringContaining('no answer in time'),
+      message: expect.stringContaining('timed out'),
     });
-    expect(plan(second({ readMs: undefined, error: 'it is frozen' }), POLICY, ROUTINE).refusals[0]?.message).toContain('it is frozen');
+    expect(plan(second({ readMs: undefined, error: 'it is blocked' }), POLICY, ROUTINE).refusals[0]?.message).toContain('it is blocked');
     expect(
       plan(second({ raftAppliedIndex: 1000n }, { each: () => ({ raftIndex: 2001n, raftAppliedIndex: 2001n }) }), POLICY, ROUTINE)
         .refusals[0],
@@ -232,7 +232,7 @@ describe('rules for the cluster', () => {
     }
   });
 
-  test('refuse a defragmentation while a learner is behind or silent', () => {
+  test('refuse a defragmentation while a learner is behind or unreachable', () => {
     const learner = (changes: Partial<MemberState>): ClusterState =>
       clusterOf(4, { each: (number) => (number === 4 ? { voter: false, readMs: undefined, ...changes } : {}) });
     expect(plan(learner({}), POLICY, ROUTINE).action).toBeDefined();
@@ -240,14 +240,14 @@ describe('rules for the cluster', () => {
       expect(rulesOf(plan(learner(changes), POLICY, ROUTINE))).toContain('learner-catching-up');
   });
 
-  test('refuse a defragmentation while a member sends its database, on every release', () => {
+  test('refuse a defragmentation while a member sends a raft snapshot, on every etcd version', () => {
     expect(plan(second({ gauges: { ...GAUGES, raftSnapshotInflight: true } }), POLICY, ROUTINE).refusals[0]).toMatchObject({
       rule: 'raft-snapshot',
       member: 'm2',
     });
   });
 
-  test('require a majority without the frozen member', () => {
+  test('require quorum without the member being defragmented', () => {
     const five = clusterOf(5, { each: (number) => (number > 3 ? { readMs: undefined } : {}) });
     expect(plan(five, POLICY, ROUTINE).refusals).toContainEqual(
       expect.objectContaining({ rule: 'quorum-at-risk', message: expect.stringContaining('2 of 5') }),
@@ -256,7 +256,7 @@ describe('rules for the cluster', () => {
     expect(plan(dark, POLICY, ROUTINE).refusals.find(({ rule }) => rule === 'quorum-at-risk')?.message).toContain('0 of 3');
   });
 
-  test.each([1, 2])('refuse a freeze with %i voters, unless it is allowed or confirmed with --yes', (count) => {
+  test.each([1, 2])('refuse a defragmentation with %i voters, unless it is allowed or confirmed with --yes', (count) => {
     const state = clusterOf(count);
     for (const request of [ROUTINE, defragRequest(), defragRequest({ worthwhile: true })])
       expect(rulesOf(plan(state, POLICY, request))).toEqual(['single-member']);
@@ -267,19 +267,19 @@ describe('rules for the cluster', () => {
       const made = plan(state, policy, request);
       expect(inShort(made)).toBe(count === 1 ? 'defrag 1a leading' : 'defrag 2a');
       expect(verdictOf(made, 'single-member')).toBe('overridden');
-      // A dry run plans as if a person had confirmed. No check may claim that.
+      // A dry run plans as if an operator had confirmed. No check may claim that this happened.
       expect(made.gates.filter(({ message }) => /yes was/.test(message))).toEqual([]);
     }
   });
 
-  test('refuse a freeze if one of two voters is down, even if it is allowed', () => {
+  test('refuse a defragmentation if one of two voters is down, even if it is allowed', () => {
     const state = fullCluster(2, { each: (number) => (number === 2 ? { reachable: false, readMs: undefined } : { readMs: undefined }) });
     const compacted = { ...state, compactRevision: 4999n };
     expect(plan(compacted, { ...POLICY, allowSingleMember: true }, defragRequest({ yes: true, degraded: true })).action).toBeUndefined();
   });
 });
 
-describe('rules for releases of etcd', () => {
+describe('rules for etcd versions', () => {
   const release = (version: string, changes: Partial<MemberState> = {}): ClusterState =>
     clusterOf(3, { each: () => ({ version, ...changes }) });
 
@@ -293,7 +293,7 @@ describe('rules for releases of etcd', () => {
     expect(overridden.gates).toContainEqual(expect.objectContaining({ rule: 'version-hazard', verdict: 'overridden', member: 'm2' }));
   });
 
-  test('refuse only members with the affected release', () => {
+  test('refuse only members that run the affected version', () => {
     const made = plan(second({ version: '3.5.4' }), POLICY, ROUTINE);
     expect(inShort(made)).toBe('defrag 3a');
     expect(reasonsOf(made)).toEqual([
@@ -301,7 +301,7 @@ describe('rules for releases of etcd', () => {
     ]);
   });
 
-  test.each(['3.4.37', '3.5.22', '3.6.4'])('defragment etcd %s only if its metrics show that no database is on its way', (version) => {
+  test.each(['3.4.37', '3.5.22', '3.6.4'])('defragment etcd %s only if its metrics show that no raft snapshot is in flight', (version) => {
     expect(inShort(plan(release(version), POLICY, ROUTINE))).toBe('defrag 2a');
     for (const gauges of [undefined, { ...GAUGES, raftSnapshotInflight: undefined }, { ...GAUGES, startedMs: undefined }]) {
       const made = plan(release(version, { gauges }), POLICY, ROUTINE);
@@ -313,7 +313,7 @@ describe('rules for releases of etcd', () => {
     expect(plan(release(version, { gauges: undefined, gaugesError: 'closed' }), POLICY, ROUTINE).refusals[0]?.message).toContain('closed');
   });
 
-  test('with #20271, refuse a defragmentation for some time after any start, and tell the end', () => {
+  test('with #20271, refuse a defragmentation for some time after any restart, and report until when', () => {
     const gauges = { ...GAUGES, startedMs: NOW_MS - 4 * MINUTE_MS };
     const made = plan(second({ gauges }, { each: () => ({ version: '3.5.22' }) }), POLICY, ROUTINE);
     expect(made).toMatchObject({
@@ -323,7 +323,7 @@ describe('rules for releases of etcd', () => {
     });
     const over = { ...GAUGES, startedMs: NOW_MS - 10 * MINUTE_MS };
     expect(plan(second({ gauges: over }, { each: () => ({ version: '3.5.22' }) }), POLICY, ROUTINE).action).toBeDefined();
-    // The clock of the member is ahead, so the member seems to start in the future.
+    // The member's clock is ahead, so its start time appears to be in the future.
     expect(
       rulesOf(
         plan(second({ gauges: { ...GAUGES, startedMs: NOW_MS + HOUR_MS } }, { each: () => ({ version: '3.5.22' }) }), POLICY, ROUTINE),
@@ -347,7 +347,7 @@ describe('rules for releases of etcd', () => {
   });
 });
 
-describe('the pause after failed rounds', () => {
+describe('the backoff after failed rounds', () => {
   const failed = (count: number, minutesAgo: number, state = clusterOf(3)): ClusterState => ({
     ...state,
     past: { ...state.past, failure: { atMs: NOW_MS - minutesAgo * MINUTE_MS, count, rule: 'timeout', reason: 'it did not come back' } },
@@ -371,13 +371,13 @@ describe('the pause after failed rounds', () => {
     }
   });
 
-  test('does not apply by hand, and is 15 minutes at most under NOSPACE', () => {
+  test('does not apply to manual runs, and is at most 15 minutes under NOSPACE', () => {
     expect(plan(failed(9, 1), POLICY, defragRequest()).action).toBeDefined();
     expect(rulesOf(plan(failed(9, 14, fullCluster(3)), POLICY, ROUTINE))).toContain('backing-off');
     expect(plan(failed(9, 15, fullCluster(3)), POLICY, ROUTINE).action).toBeDefined();
   });
 
-  test('ends even if the clock was set back', () => {
+  test('expires even if the clock was set back', () => {
     expect(plan(failed(1, -60 * 24), POLICY, ROUTINE).action).toBeDefined();
   });
 

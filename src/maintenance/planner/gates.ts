@@ -1,6 +1,6 @@
 /**
- * Rules for the cluster as a whole. One refusal stops the step, but every rule is asked, so that
- * --dry-run can show all of them. The most important ones come first.
+ * Rules for the cluster as a whole. One refusal stops the step, but every rule is evaluated, so that --dry-run can show
+ * all of them. The most important rules come first.
  */
 import { formatDurationShort } from '../../config/units.ts';
 import { checkOf, passed, refused, type Check, type Purpose } from './check.ts';
@@ -9,12 +9,12 @@ import { versionGates } from './gates-versions.ts';
 import { gatesWithoutMember } from './gates-without.ts';
 import { isConfirmed, isHealthy, isWithin, type View, whyDegraded } from './view.ts';
 
-/** Pause after a failed round. It doubles with each further failure. */
+/** The backoff after a failed round. It doubles with each further failure. */
 const BACKOFF = { firstMs: 5 * 60_000, longestMs: 6 * 3_600_000 };
-/** The cluster accepts no writes, so wait only as long as an election or a restart takes. */
+/** The cluster rejects writes, so wait only as long as an election or a restart takes. */
 const BACKOFF_NO_SPACE = { firstMs: 60_000, longestMs: 15 * 60_000 };
 
-/** In a stable order. */
+/** Returns the checks in a stable order. */
 export function gatesFor(purpose: Purpose, view: View): readonly Check[] {
   return [
     corruptAlarm(view),
@@ -31,69 +31,70 @@ export function gatesFor(purpose: Purpose, view: View): readonly Check[] {
 
 function corruptAlarm({ state, members }: View): Check {
   const armed = state.alarms.filter(({ type }) => type === 'CORRUPT');
-  if (armed.length === 0) return passed('corrupt-alarm', 'no CORRUPT alarm is armed');
-  const names = armed.map(({ memberId }) => members.find(({ id }) => id === memberId)?.name ?? `member id ${memberId}`).sort();
-  return refused('corrupt-alarm', `CORRUPT is armed for ${names.join(', ')}: members may have different data`, {
-    hint: 'find the wrong member and replace it, then disarm CORRUPT with etcdctl; docs/maintenance.md has the steps',
+  if (armed.length === 0) return passed('corrupt-alarm', 'no CORRUPT alarm is active');
+  const names = armed.map(({ memberId }) => members.find(({ id }) => id === memberId)?.name ?? `member ID ${memberId}`).sort();
+  return refused('corrupt-alarm', `CORRUPT is active for ${names.join(', ')}: members may have different data`, {
+    hint: 'find and replace the corrupt member, then disarm CORRUPT with etcdctl; see docs/maintenance.md for the steps',
   });
 }
 
-/** Maintenance would remove traces that show which member is wrong. */
+/** Maintenance would remove the evidence that shows which member is corrupt. */
 function disagreement({ state, members }: View): Check {
   if (state.disagreement === 'unknown')
     return checkOf('members-disagree', 'unchecked', 'no backups were read, so it is unknown whether the members have the same data');
   if (state.disagreement === undefined) return passed('members-disagree', 'no proof found members with different data');
   const names = state.disagreement.members.map((each) => members.find(({ id, name }) => id === each || name === each)?.name ?? each).sort();
   return refused('members-disagree', `${names.join(', ')} have different data: ${state.disagreement.reason}`, {
-    hint: 'find the wrong member and replace it; docs/maintenance.md has the steps',
+    hint: 'find and replace the corrupt member; see docs/maintenance.md for the steps',
   });
 }
 
 function lockElsewhere({ state: { lock } }: View): Check {
   if (lock.state === 'elsewhere') {
-    return refused('lock-elsewhere', lock.detail ?? 'another process holds the lock of this cluster', {
-      hint: 'wait until it ends; if it is a daemon that must not act, stop it or use `--no-coordinate`',
+    return refused('lock-elsewhere', lock.detail ?? 'another process holds the cluster lock', {
+      hint: 'wait until that process finishes; if it is a daemon that must not act, stop it or use `--no-coordinate`',
     });
   }
-  if (lock.state === 'unasked') return checkOf('lock-elsewhere', 'unchecked', 'a plan alone does not take the lock');
+  if (lock.state === 'unasked') return checkOf('lock-elsewhere', 'unchecked', 'planning does not take the lock');
   return passed('lock-elsewhere', lock.state === 'held' ? 'this process holds the lock' : (lock.detail ?? 'no process holds the lock'));
 }
 
 function backingOff({ state, request, noSpace }: View): Check {
   const { failure } = state.past;
-  if (request.kind !== 'routine' || failure === undefined) return passed('backing-off', 'no failed round delays this one');
+  if (request.kind !== 'routine' || failure === undefined) return passed('backing-off', 'no backoff from a failed round applies');
   const { firstMs, longestMs } = noSpace.length > 0 ? BACKOFF_NO_SPACE : BACKOFF;
   const waitMs = Math.min(firstMs * 2 ** Math.max(0, failure.count - 1), longestMs);
   if (!isWithin(failure.atMs, waitMs, state.nowMs))
     return passed('backing-off', `the last failure was ${formatDurationShort(Math.abs(state.nowMs - failure.atMs))} ago`);
   const rounds = failure.count === 1 ? 'the last round' : `the last ${failure.count} rounds`;
-  return refused('backing-off', `${rounds} failed (${failure.reason}); the next one waits ${formatDurationShort(waitMs)}`, {
-    hint: ({ all, due }) => (due === undefined && all === undefined ? undefined : `once the cause is gone, ${due ?? all} does not wait`),
+  return refused('backing-off', `${rounds} failed (${failure.reason}); the next round is delayed by ${formatDurationShort(waitMs)}`, {
+    hint: ({ all, due }) =>
+      due === undefined && all === undefined ? undefined : `after fixing the cause, run ${due ?? all} to skip the delay`,
     againMs: failure.atMs + waitMs,
   });
 }
 
-/** With two voters, a freeze of either one stops the cluster as well. */
+/** With two voters, defragmenting either one also pauses the cluster. */
 function singleMember(view: View): Check {
   const { voters, policy, cures } = view;
-  const message = `the cluster has ${voters.length === 1 ? 'one voter' : `${voters.length} voters`}, so it stops while one is frozen`;
+  const message = `the cluster has ${voters.length === 1 ? 'one voter' : `${voters.length} voters`}, so defragmentation pauses the whole cluster`;
   const override = policy.allowSingleMember
     ? 'maintenance.allowSingleMember allows this'
     : isConfirmed(view)
       ? '--yes allows this'
       : cures && !policy.binding.allowSingleMember
-        ? 'it accepts no writes now either'
+        ? 'the cluster already rejects writes'
         : undefined;
   if (override !== undefined) return checkOf('single-member', 'overridden', `${message}; ${override}`);
   const set = cures ? ', and maintenance.allowSingleMember is set to false' : '';
   return refused('single-member', `${message}${set}`, {
-    hint: ({ all }) => `${all === undefined ? '' : `by hand: ${all}; `}for the daemon: \`maintenance.allowSingleMember: true\``,
+    hint: ({ all }) => `${all === undefined ? '' : `manually: ${all}; `}for the daemon: \`maintenance.allowSingleMember: true\``,
   });
 }
 
 function quorumAtRisk(view: View): Check {
   const left = Math.max(0, view.voters.filter((member) => isHealthy(member, view)).length - 1);
-  const message = `while one is frozen, ${left} of ${view.voters.length} voters remain, and the cluster needs ${view.quorum}`;
+  const message = `while one voter is blocked, ${left} of ${view.voters.length} voters remain, and quorum requires ${view.quorum}`;
   if (left >= view.quorum) return passed('quorum-at-risk', message);
   if (view.degraded) return checkOf('quorum-at-risk', 'overridden', `${message}; ${whyDegraded(view)}`);
   return refused('quorum-at-risk', message, { hint: 'bring the other members back first' });

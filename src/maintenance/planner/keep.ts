@@ -19,32 +19,33 @@ export function compactTo(keep: Keep, state: KeepView): CompactTarget {
     const oldest = state.marks[0];
     const watched =
       oldest === undefined
-        ? 'has not watched this cluster yet'
-        : `has watched this cluster for ${formatDurationShort(Math.max(0, state.nowMs - oldest.timeMs))}`;
+        ? 'has not observed this cluster yet'
+        : `has observed this cluster for ${formatDurationShort(Math.max(0, state.nowMs - oldest.timeMs))}`;
     return {
       rule: 'no-time-known',
       message: `no history is known to be older than ${formatDurationShort('ms' in keep ? keep.ms : 0)}, so nothing is compacted: etcd-warden ${watched}`,
       hint: 'let the daemon run longer, or keep a number of revisions (`--keep 10000`, `maintenance.keep: 10000`)',
     };
   }
-  // Without writes, the newest revision may be old enough itself. It stays readable all the same.
+  // Without writes, the newest revision may itself be old enough. It remains readable anyway.
   const old = found < state.revision ? found : state.revision - 1n;
   const compacted = state.compactRevision ?? 0n;
-  // Compacted changes can no longer be recorded. But a cluster that accepts no writes has none, and must be cured.
+  // Compacted revisions can no longer be added to the change log. But under NOSPACE the cluster rejects writes, and
+  // recovery takes priority.
   const recorded = state.alarms.some(({ type }) => type === 'NOSPACE') ? undefined : state.recorded;
   const revision = recorded !== undefined && recorded < old ? recorded : old;
   if (revision > compacted) return { revision };
   if (old > compacted)
-    return { rule: 'keeps-everything', message: `the changes after revision ${revision} are not recorded yet (\`changes.keep\` is set)` };
+    return { rule: 'keeps-everything', message: `the revisions after ${revision} are not in the change log yet (\`changes.keep\` is set)` };
   return {
     rule: 'keeps-everything',
-    message: `no history is older than what is kept: revision ${state.revision} is the newest, and ${compacted} is compacted already`,
+    message: `there is no history beyond what must be kept: the newest revision is ${state.revision}, and ${compacted} is already compacted`,
   };
 }
 
 /**
- * The newest revision that is certainly this old. If the clock jumped, the marks contradict each
- * other. Then the older revision counts, because deleted history does not come back.
+ * Returns the newest revision that is certainly this old. If the clock jumped, the marks contradict each other. The
+ * older revision is then used, because compacted history cannot be recovered.
  */
 function revisionBefore(ms: number, { nowMs, revision, marks }: KeepView): bigint | undefined {
   let newest: bigint | undefined;

@@ -1,18 +1,14 @@
-/** Whether live keys or their history fill a cluster. Compaction removes only history. */
+/** Determines whether live keys or their history fill a cluster. Compaction removes only history. */
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
 import { refused, type ByHand, type Check } from './check.ts';
 import { shareText, sizesInCure, wouldFill } from './thresholds.ts';
 import type { ClusterState, MemberState } from './types.ts';
 import { namesOf, type View } from './view.ts';
 
-/** Only the live data shows what fills the cluster now. The last backup may be older than the flood. */
+/** Only the live data shows what fills the cluster now. The last backup may predate the burst of writes. */
 function deletion({ live }: ClusterState): string {
   const largest = live?.largest ?? [];
-  return `delete keys that are not needed, because etcd accepts deletes; ${
-    largest.length > 0
-      ? `now the largest are ${largestText(largest)}`
-      : 'a new backup shows the large ones (`etcd-warden keys latest --summary`)'
-  }`;
+  return `delete unneeded keys (etcd still accepts deletes); ${largest.length > 0 ? `the largest prefixes are now ${largestText(largest)}` : 'a new backup shows the largest keys (`etcd-warden keys latest --summary`)'}`;
 }
 
 export function largestText(largest: readonly { readonly prefix: string; readonly bytes: number }[]): string {
@@ -25,7 +21,10 @@ export function fullOfLiveData(view: View): Check | undefined {
   return live && fullOf(live.bytes, sizeOf(live), view);
 }
 
-/** The same by samples. They can be wrong, so this never keeps the daemon from a cure, but people get better advice. */
+/**
+ * Like `fullOfLiveData`, but based on samples. They can be wrong, so this only improves the advice to operators and
+ * never stops the daemon's recovery.
+ */
 export function probablyFullOfLiveData(view: View): Check | undefined {
   const { estimatedBytes } = view.state.live ?? {};
   return estimatedBytes === undefined ? undefined : fullOf(estimatedBytes, `about ${formatBytes(estimatedBytes)}`, view);
@@ -36,9 +35,9 @@ function fullOf(bytes: number, size: string, view: View): Check | undefined {
   if (full.length === 0) return undefined;
   const quota = Math.min(...full.map((member) => sizesInCure(member, view).quotaBytes ?? Infinity));
   const limit = `${shareText(view.policy.quotaShare)} of the quota of ${namesOf(full)} (${formatBytes(quota)})`;
-  const message = `live keys alone take ${size}, which is above ${limit}: neither compaction nor defragmentation ends NOSPACE`;
+  const message = `live keys alone take ${size}, which is above ${limit}: neither compaction nor defragmentation can clear NOSPACE`;
   return refused('live-data', message, {
-    hint: `${deletion(view.state)}. Or start the members with a larger --quota-backend-bytes`,
+    hint: `${deletion(view.state)}. Or restart the members with a larger --quota-backend-bytes`,
   });
 }
 
@@ -46,8 +45,8 @@ export function wayToSpace(view: View, { all }: ByHand): string {
   const { live } = view.state;
   if (live?.whole !== true || filledBy(live.bytes, view).length > 0) return deletion(view.state);
   return all === undefined
-    ? `only ${sizeOf(live)} are live keys, so start the members again one by one, and see how much is in use then`
-    : `most of it is history, not live keys: ${all} compacts it`;
+    ? `live keys take only ${sizeOf(live)}, so restart the members one at a time, and check the bytes in use again`
+    : `most of the space is taken by history, not live keys: ${all} compacts it`;
 }
 
 function filledBy(bytes: number, view: View): MemberState[] {
@@ -58,7 +57,10 @@ function sizeOf({ bytes, whole }: NonNullable<ClusterState['live']>): string {
   return `${whole ? '' : 'more than '}${formatBytes(bytes)}`;
 }
 
-/** How much is live or history, and how old. Undefined if the live keys were not counted. */
+/**
+ * Describes how much is live data, how much is history, and how old the history is. Returns undefined if the live keys
+ * were not counted.
+ */
 export function contentText({ live, members, revision, compactRevision, marks, nowMs }: ClusterState): string | undefined {
   if (live === undefined) return undefined;
   const inUse = Math.max(0, ...members.filter(({ reachable }) => reachable).map(({ dbSizeInUse }) => dbSizeInUse));

@@ -8,7 +8,7 @@ import { predictedFreezeMs, rateOf, remembered } from './rate.ts';
 import type { PastDefrag } from './types.ts';
 import { isWithin } from './view.ts';
 
-describe('the speed of a defragmentation', () => {
+describe('the defragmentation rate', () => {
   const defrag = (inUseBytes: number, tookMs: number): PastDefrag => ({
     atMs: 0,
     tookMs,
@@ -18,11 +18,11 @@ describe('the speed of a defragmentation', () => {
   });
   const past = (defrags: Record<string, PastDefrag>): typeof EMPTY_PAST => ({ ...EMPTY_PAST, defrags });
 
-  test('is that of the member itself, if it is known', () => {
+  test("is the member's own rate, if that is known", () => {
     expect(rateOf(past({ a: defrag(100e6, 1012), b: defrag(900e6, 1012) }), 'a')).toEqual({ bytesPerSecond: 100e6, learned: true });
   });
 
-  test('is the median of the last ones, so that one slow copy does not count', () => {
+  test('is the median of recent rates, so that one slow copy does not distort it', () => {
     let last: PastDefrag | undefined;
     for (const tookMs of [1012, 1012, 10_012, 1012, 1112, 912, 812]) {
       const next = defrag(100e6, tookMs);
@@ -36,7 +36,7 @@ describe('the speed of a defragmentation', () => {
     expect(rateOf(past({ a: { ...small, rates: [] } }), 'a').learned).toBe(false);
   });
 
-  test('is the median of other members otherwise, and the slower one of two', () => {
+  test('is otherwise the median of the other members, and the slower of two', () => {
     const others = { b: defrag(300e6, 1012), c: defrag(100e6, 1012), d: defrag(900e6, 1012) };
     expect(rateOf(past(others), 'a').bytesPerSecond).toBe(300e6);
     expect(rateOf(past({ b: others.b, c: others.c }), 'a').bytesPerSecond).toBe(100e6);
@@ -47,11 +47,11 @@ describe('the speed of a defragmentation', () => {
     expect(rateOf(EMPTY_PAST, 'a').learned).toBe(false);
   });
 
-  test('predicts the freeze from the bytes in use', () => {
+  test('predicts the pause from the bytes in use', () => {
     expect(predictedFreezeMs({ dbSizeInUse: 300e6, rate: { bytesPerSecond: 200e6, learned: false } })).toBe(1512);
   });
 
-  test('does not include the fixed time of each defragmentation', () => {
+  test('excludes the fixed overhead of each defragmentation', () => {
     // Measured on 3.6.16: 1 MiB in 12 to 20 ms.
     const { bytesPerSecond } = rateOf(EMPTY_PAST, 'a');
     expect(predictedFreezeMs({ dbSizeInUse: 1 * MIB, rate: { bytesPerSecond, learned: false } })).toBeGreaterThanOrEqual(15);
@@ -86,7 +86,7 @@ describe('the kept history', () => {
     expect(compactTo({ ms: HOUR_MS }, { ...state, marks })).toEqual({ revision: 20_000n });
   });
 
-  test('by time: is longer, never shorter, after a jump of the clock', () => {
+  test('by time: is longer, never shorter, after a clock jump', () => {
     // The clock was two hours behind.
     expect(
       compactTo({ ms: HOUR_MS }, { ...state, marks: [mark(90, 10_000n), mark(80, 48_000n), mark(50, 12_000n), mark(40, 13_000n)] }),
@@ -100,7 +100,7 @@ describe('the kept history', () => {
   test('by time: is refused with a hint if no known time is old enough', () => {
     expect(compactTo({ ms: HOUR_MS }, state)).toMatchObject({
       rule: 'no-time-known',
-      message: expect.stringContaining('has not watched this cluster'),
+      message: expect.stringContaining('has not observed this cluster'),
       hint: expect.stringContaining('--keep'),
     });
     expect(compactTo({ ms: HOUR_MS }, { ...state, marks: [mark(30, 40_000n)] })).toMatchObject({
@@ -115,13 +115,13 @@ describe('the kept history', () => {
     expect(compactTo({ revisions: 49_000 }, { ...state, compactRevision: undefined })).toEqual({ revision: 1000n });
   });
 
-  test('stops at the last recorded change, except to cure NOSPACE', () => {
+  test('extends back to the end of the change log, except during NOSPACE recovery', () => {
     const recording = { ...state, recorded: 30_000n };
     expect(compactTo({ revisions: 10_000 }, recording)).toEqual({ revision: 30_000n });
     expect(compactTo({ revisions: 30_000 }, recording)).toEqual({ revision: 20_000n });
     expect(compactTo({ revisions: 10_000 }, { ...state, recorded: 0n })).toMatchObject({
       rule: 'keeps-everything',
-      message: expect.stringContaining('not recorded yet'),
+      message: expect.stringContaining('not in the change log yet'),
     });
     const alarms = [{ type: 'NOSPACE', memberId: '1a' }] as const;
     expect(compactTo({ revisions: 10_000 }, { ...recording, alarms })).toEqual({ revision: 40_000n });
@@ -129,11 +129,11 @@ describe('the kept history', () => {
 });
 
 describe('the forecast', () => {
-  /** One sample every ten minutes until now. */
+  /** Builds one sample every ten minutes, up to now. */
   const samples = (count: number, of: (index: number) => Omit<SizeSample, 'timeMs'>): SizeSample[] =>
     Array.from({ length: count }, (_, index) => ({ timeMs: NOW_MS - (count - 1 - index) * 10 * MINUTE_MS, ...of(index) }));
 
-  test('tells when the file reaches the quota, from the growth of the last day', () => {
+  test("predicts when the file reaches the quota, from the last day's growth", () => {
     const found = forecast(
       samples(13, (index) => ({ dbSize: (100 + index) * MIB })),
       142 * MIB,
@@ -151,7 +151,7 @@ describe('the forecast', () => {
     expect(found).toMatchObject({ reachedMs: NOW_MS + 5 * HOUR_MS });
   });
 
-  test('begins again after a defragmentation', () => {
+  test('starts over after a defragmentation', () => {
     const sizes = samples(20, (index) => ({ dbSize: index < 8 ? (500 + 9 * index) * MIB : (100 + index) * MIB }));
     expect(forecast(sizes, 1000 * MIB, NOW_MS)?.bytesPerDay).toBe(144 * MIB);
     expect(
@@ -163,7 +163,7 @@ describe('the forecast', () => {
     ).toBeUndefined();
   });
 
-  test('ignores compactions, single wrong samples, and the order of the samples', () => {
+  test('ignores compactions, outliers, and the order of the samples', () => {
     const sizes = samples(100, (index) => ({
       dbSize: 900 * MIB,
       dbSizeInUse: (100 + index + (index === 50 ? 700 : 5 * (index % 6))) * MIB,
@@ -202,7 +202,7 @@ describe('the forecast', () => {
     expect(forecast(steady, 100 * MIB, NOW_MS)?.reachedMs).toBe(NOW_MS);
   });
 
-  test('is fast with many samples, and can use another time span', () => {
+  test('is fast with many samples, and can use a different time span', () => {
     const many = Array.from({ length: 3000 }, (_, index) => ({ timeMs: NOW_MS - index * MINUTE_MS, dbSize: (5000 - index) * MIB }));
     expect(forecast(many, 1e12, NOW_MS, 50 * HOUR_MS)).toMatchObject({ bytesPerDay: 1440 * MIB, spanMs: 2999 * MINUTE_MS });
   });
@@ -223,11 +223,11 @@ describe('crossed thresholds', () => {
     quotaBytes: quotaBytes === undefined ? undefined : quotaBytes * MIB,
   });
 
-  test('are empty for a tidy cluster', () => {
+  test('are empty for an unfragmented cluster', () => {
     expect(crossed([member('m1', 320, 300), member('m2', 320, 300, undefined)], [], POLICY)).toEqual([]);
   });
 
-  test('begin with NOSPACE, then list each member by id', () => {
+  test('start with NOSPACE, then list each member by ID', () => {
     const members = [member('m3', 850, 100), member('m2', 500, 200, undefined), member('m1', 500, 200)];
     const found = crossed(members, [{ type: 'NOSPACE', memberId: 'x' }], POLICY);
     expect(found.map(({ what, member: name }) => [what, name])).toEqual([
@@ -245,7 +245,7 @@ describe('crossed thresholds', () => {
   });
 });
 
-test('a time in the future delays the next step for no longer than the usual pause', () => {
+test('a timestamp in the future delays the next step by no more than the usual interval', () => {
   expect(isWithin(NOW_MS - 100, 1000, NOW_MS)).toBe(true);
   expect(isWithin(NOW_MS + 100, 1000, NOW_MS)).toBe(true);
   expect(isWithin(NOW_MS - 1000, 1000, NOW_MS)).toBe(false);

@@ -31,7 +31,7 @@ function withDefrags(state: ClusterState, defrags: Record<string, number>): Clus
 }
 
 describe('routine defragmentation', () => {
-  test('does nothing to a tidy cluster, with a reason for each member', () => {
+  test('does nothing to an unfragmented cluster, and gives a reason for each member', () => {
     const made = plan(clusterOf(3, { each: () => TIDY }), POLICY, ROUTINE);
     expect(made).toMatchObject({ action: undefined, complete: true, noSpace: false, steps: [], againMs: undefined });
     expect(reasonsOf(made).map(({ rule, member }) => [rule, member])).toEqual([
@@ -71,7 +71,7 @@ describe('routine defragmentation', () => {
     );
   });
 
-  test('does not judge the size of a member that is down', () => {
+  test('does not evaluate the size of a member that is down', () => {
     const state = clusterOf(3, {
       each: (number) => ({ ...TIDY, ...(number === 2 ? { reachable: false, readMs: undefined, dbSize: 0, dbSizeInUse: 0 } : {}) }),
     });
@@ -91,24 +91,24 @@ describe('routine defragmentation', () => {
     expect(inShort(plan(clusterOf(3, { each: () => ({ dbSize: 160 * MIB, dbSizeInUse: 60 * MIB }) }), policy, ROUTINE))).toBe('defrag 2a');
   });
 
-  test('begins with the fullest follower, and ends with the leader after a move of leadership', () => {
+  test('starts with the most fragmented follower, and ends with the leader after a leadership transfer', () => {
     const state = clusterOf(3, { each: (number) => ({ dbSize: (number === 1 ? 1500 : 300 + 300 * number) * MIB }) });
     expect(stepsOf(plan(state, POLICY, ROUTINE))).toEqual(['defrag 3a', 'defrag 2a', 'move 1a>2a', 'defrag 1a']);
   });
 
-  test('sorts members with similar gains by their ids', () => {
+  test('sorts members with similar gains by their IDs', () => {
     const state = clusterOf(5, { each: (number) => ({ dbSize: 900 * MIB + number * 4096 }) });
     const order = ['defrag 2a', 'defrag 3a', 'defrag 4a', 'defrag 5a', 'move 1a>2a', 'defrag 1a'];
     expect(stepsOf(plan(state, POLICY, ROUTINE))).toEqual(order);
     expect(stepsOf(plan({ ...state, members: [...state.members].reverse() }, POLICY, ROUTINE))).toEqual(order);
   });
 
-  test('predicts the freeze and the gain of a member', () => {
+  test('predicts the pause and the gain of a member', () => {
     const { action, steps } = plan(clusterOf(3), POLICY, ROUTINE);
     expect(action).toEqual({
       kind: 'defrag',
       member: '2a',
-      why: '600 MiB of the 900 MiB of m2 are free',
+      why: 'm2 has 600 MiB free in its 900 MiB database',
       predictedMs: 1585,
       gainBytes: 600 * MIB,
       leads: false,
@@ -117,7 +117,7 @@ describe('routine defragmentation', () => {
     expect(steps[2]).toMatchObject({ action: { kind: 'move-leader' }, predictedMs: undefined });
   });
 
-  test('waits for the cooldown of a member, and tells its end', () => {
+  test("waits for a member's cooldown, and reports when it expires", () => {
     const state = withDefrags(clusterOf(3), { '1a': NOW_MS - HOUR_MS, '2a': NOW_MS - 2 * HOUR_MS, '3a': NOW_MS - 7 * HOUR_MS });
     const made = plan(state, POLICY, ROUTINE);
     expect(stepsOf(made)).toEqual(['defrag 3a']);
@@ -139,7 +139,7 @@ describe('routine defragmentation', () => {
     expect(stepsOf(plan(state, policy, request))).toEqual(['defrag 3a']);
   });
 
-  test('waits while any member compacts, even a learner', () => {
+  test('waits while any member is compacting, even a learner', () => {
     const state = clusterOf(4, { each: (number) => (number === 4 ? { voter: false, compacting: true } : {}) });
     const made = plan(state, POLICY, ROUTINE);
     expect(inShort(made)).toBe('await 4a');
@@ -154,7 +154,7 @@ describe('routine defragmentation', () => {
   });
 });
 
-describe('the length of a freeze', () => {
+describe('a predicted pause', () => {
   const long = { dbSize: 9000 * MIB, dbSizeInUse: 4000 * MIB, quota: { bytes: undefined, source: 'status' } } as const;
 
   test('above maxFreeze waits for the window, even near the quota', () => {
@@ -183,12 +183,12 @@ describe('the length of a freeze', () => {
     expect(inShort(plan(state, POLICY, defragRequest({ yes: true })))).toBe('defrag 2a');
   });
 
-  test('depends on the speed of the member, and the message tells if that is a guess', () => {
+  test("depends on the member's speed, and the message shows whether that is an estimate", () => {
     const state = clusterOf(3, { each: (number) => ({ rate: { bytesPerSecond: number === 3 ? 200e6 : 10e6, learned: number === 2 } }) });
     const made = plan(state, POLICY, ROUTINE);
     expect(inShort(made)).toBe('defrag 3a');
-    expect(made.refusals[0]?.message).toContain('at a usual speed');
-    expect(made.refusals[1]?.message).toContain('at its earlier speed');
+    expect(made.refusals[0]?.message).toContain('at a typical speed');
+    expect(made.refusals[1]?.message).toContain('at its measured speed');
   });
 
   test('waits for the window in routine rounds, but not with --yes or near the quota', () => {
@@ -206,7 +206,7 @@ describe('the leader', () => {
   const onlyLeader = (each: (number: number) => Partial<MemberState>): ClusterState =>
     clusterOf(3, { each: (number) => ({ ...(number === 1 ? {} : TIDY), ...each(number) }) });
 
-  test('hands over leadership even if no other member needs a defragmentation', () => {
+  test('transfers leadership even if no other member needs defragmentation', () => {
     expect(
       stepsOf(
         plan(
@@ -218,7 +218,7 @@ describe('the leader', () => {
     ).toEqual(['move 1a>2a', 'defrag 1a']);
   });
 
-  test('hands over to the most up-to-date voter', () => {
+  test('transfers leadership to the most up-to-date voter', () => {
     expect(
       inShort(
         plan(
@@ -247,7 +247,7 @@ describe('the leader', () => {
     expect(inShort(plan(none, POLICY, ROUTINE))).toBe('move 1a>2a');
   });
 
-  test('is not frozen if no other voter is fast enough to lead', () => {
+  test('is not defragmented if no other voter is fast enough to take over', () => {
     const made = plan(
       onlyLeader((number) => ({ readMs: number === 1 ? 2 : 1001 })),
       POLICY,
@@ -258,17 +258,17 @@ describe('the leader', () => {
     expect(verdictOf(made, 'leader-stays')).toBe('refused');
   });
 
-  test('hands over again if leadership comes back before the freeze', () => {
+  test('transfers leadership again if it regains leadership before its defragmentation', () => {
     const state = clusterOf(3, { each: () => ({ leader: '3a' }) });
     expect(stepsOf(plan(state, POLICY, ROUTINE))).toEqual(['defrag 1a', 'defrag 2a', 'move 3a>1a', 'defrag 3a']);
   });
 
-  test('hands over in a cluster of two voters too', () => {
+  test('also transfers leadership in a cluster of two voters', () => {
     expect(stepsOf(plan(clusterOf(2), { ...POLICY, allowSingleMember: true }, ROUTINE))).toEqual(['defrag 2a', 'move 1a>2a', 'defrag 1a']);
   });
 });
 
-describe('defragmentation by hand', () => {
+describe('manual defragmentation', () => {
   test('with --all includes every voter, regardless of thresholds and cooldown', () => {
     const state = withDefrags(clusterOf(3, { each: () => TIDY }), { '2a': NOW_MS - MINUTE_MS });
     expect(stepsOf(plan(state, POLICY, defragRequest()))).toEqual(['defrag 2a', 'defrag 3a', 'move 1a>2a', 'defrag 1a']);
@@ -276,7 +276,7 @@ describe('defragmentation by hand', () => {
     expect(over).toMatchObject({ action: undefined, complete: true, refusals: [{ rule: 'done' }] });
   });
 
-  test('with --member includes only those, the leader after a move of leadership', () => {
+  test('with --member includes only the named members, the leader after a leadership transfer', () => {
     expect(stepsOf(plan(clusterOf(3), POLICY, defragRequest({ members: ['3a'] })))).toEqual(['defrag 3a']);
     expect(stepsOf(plan(clusterOf(3), POLICY, defragRequest({ members: ['1a'] })))).toEqual(['move 1a>2a', 'defrag 1a']);
   });
@@ -304,12 +304,12 @@ describe('defragmentation by hand', () => {
 });
 
 describe('the steps of a plan', () => {
-  test('end for any cluster', () => {
+  test('are finite for any cluster', () => {
     const members = Array.from({ length: 41 }, (_, index) => memberState(`m${index + 1}`));
     expect(plan({ ...clusterOf(1), members }, POLICY, defragRequest()).steps).toHaveLength(40);
   });
 
-  test('end even if the clock was set back during the round', () => {
+  test('are finite even if the clock was set back during the round', () => {
     expect(stepsOf(plan(clusterOf(3), POLICY, { ...defragRequest(), since: NOW_MS + HOUR_MS }))).toEqual([
       'defrag 2a',
       'defrag 3a',

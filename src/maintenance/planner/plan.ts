@@ -1,6 +1,6 @@
 /**
- * The plan of a round. It depends only on the state of the cluster. Two daemons that see the same state choose the same
- * step, so they never freeze two members, even without a lock.
+ * Plans a round. The plan depends only on the cluster state. Two daemons that observe the same state choose the same
+ * step, so they never defragment two members concurrently, even without a lock.
  */
 import { decided } from './decide.ts';
 import type { Gate, Plan, Policy, ClusterState, RoundRequest } from './types.ts';

@@ -5,13 +5,12 @@ import { carriedOut, policies, states, surprised, surprises, requests } from '..
 import { inShort } from '../../../test/support/planner.ts';
 import { plan } from './plan.ts';
 
-// By default a few cases, the same in each run. PLANNER_RUNS=100000 tries more, and other ones each
-// time.
+// By default, every run checks the same few cases. PLANNER_RUNS=100000 checks more, and different ones each time.
 const SOAK = process.env['PLANNER_RUNS'];
 const RUNS = SOAK === undefined ? { seed: 20_261_122, numRuns: 600 } : { numRuns: Number(SOAK) };
 
 describe('for random clusters', () => {
-  test('an action breaks no law, and a plan without an action has a reason', () => {
+  test('an action violates no invariant, and a plan without an action has a reason', () => {
     const seen = new Map<string, number>();
     fc.assert(
       fc.property(states, policies, requests, (state, policy, request) => {
@@ -29,7 +28,7 @@ describe('for random clusters', () => {
       }),
       RUNS,
     );
-    // If all generated clusters were too sick for maintenance, these tests would prove nothing.
+    // If all generated clusters were too unhealthy for maintenance, these tests would prove nothing.
     for (const kind of ['defrag', 'compact', 'move-leader', 'disarm', 'await-compaction', 'nothing'])
       expect(seen.get(kind) ?? 0).toBeGreaterThan(3);
   });
@@ -48,7 +47,7 @@ describe('for random clusters', () => {
     );
   });
 
-  test('every round ends and breaks no law, even if the cluster changes', () => {
+  test('every round terminates and violates no invariant, even if the cluster changes', () => {
     const history = fc.array(fc.record({ surprise: surprises, which: fc.nat() }), { maxLength: 40 });
     fc.assert(
       fc.property(states, policies, requests, history, (start, policy, request, happenings) => {
@@ -59,14 +58,14 @@ describe('for random clusters', () => {
           if (surprise !== 'none') troubles += 1;
           state = surprised(surprise, which, state);
           const { action } = plan(state, policy, request);
-          // The round is over. After the next event, another one may begin.
+          // The round has finished. Another one may start after the next event.
           if (action === undefined) continue;
           done.push(inShort({ action })!);
           expect([brokenLaws({ state, policy, request, action }), done.join(', ')]).toEqual([[], expect.anything()]);
           state = carriedOut(action, state);
         }
         expect(plan(state, policy, request).action, done.join(', ')).toBeUndefined();
-        // One defragmentation of each member, a move of the leader, a compaction, the alarms, and
+        // The bound allows one defragmentation per member, a leadership transfer, a compaction, the alarms, and
         // repeated steps after each event.
         expect(done.length, done.join(', ')).toBeLessThanOrEqual(2 * state.members.length + 6 + 4 * troubles);
         expect(done.filter((each) => each.startsWith('defrag')).length, done.join(', ')).toBeLessThanOrEqual(state.members.length);

@@ -1,9 +1,9 @@
-/** Predicts how long a defragmentation freezes a member, from the speed of earlier ones. */
+/** Predicts how long a defragmentation blocks a member, from the speed of earlier ones. */
 import type { MemberState, Past, PastDefrag } from './types.ts';
 
 /**
- * Bytes per second before the first measurement. Reported: 200 to 270 MB/s for 3.8 to 8 GB on good
- * disks (gardener/etcd-backup-restore #1061).
+ * The rate in bytes per second that is assumed before the first measurement. Users report 200 to 270 MB/s for 3.8 to 8
+ * GB on good disks (gardener/etcd-backup-restore #1061).
  */
 const REPORTED_RATE = 200e6;
 /**
@@ -15,15 +15,15 @@ const FIXED_MS = 12;
 /** A smaller copy measures the opening and syncing of a file, not the speed of copying. */
 export const TELLING_BYTES = 8 * 1024 * 1024;
 
-/** The median of these counts. Other load on the machine can change a single one by half. */
+/** The median of this many rates is used. Other load on the host can change a single rate by half. */
 const REMEMBERED = 5;
 
-/** The rates to store with this defragmentation, with those of earlier ones. */
+/** Returns the rates to store with this defragmentation, including those of earlier ones. */
 export function remembered(defrag: PastDefrag, before: PastDefrag | undefined): readonly number[] {
   return [...(rateIn(defrag) === undefined ? [] : [rateIn(defrag)!]), ...ratesOf(before)].slice(0, REMEMBERED);
 }
 
-/** From the member's own defragmentations, otherwise those of others, otherwise as reported. */
+/** Uses the member's own defragmentations, then those of other members, then the default rate. */
 export function rateOf(past: Past, memberId: string): { bytesPerSecond: number; learned: boolean } {
   const own = medianOf(ratesOf(past.defrags[memberId]));
   if (own !== undefined) return { bytesPerSecond: own, learned: true };
@@ -35,7 +35,7 @@ function ratesOf(defrag: PastDefrag | undefined): readonly number[] {
   return defrag?.rates ?? [rateIn(defrag)].flatMap((rate) => rate ?? []);
 }
 
-/** Of the two in the middle, the slower one: better a freeze that is shorter than predicted. */
+/** For an even count, returns the slower middle value: a pause that is shorter than predicted is the safer error. */
 function medianOf(rates: readonly number[]): number | undefined {
   const sorted = [...rates].sort((a, b) => a - b);
   return sorted[Math.floor((sorted.length - 1) / 2)];

@@ -93,7 +93,7 @@ describe('every rule', () => {
     expect([...Object.keys(CASES), 'own-read'].sort()).toEqual(Object.keys(RULES).sort());
   });
 
-  test.each(Object.keys(CASES) as (keyof typeof CASES)[])('%s refuses its case, in a sentence with values', (rule) => {
+  test.each(Object.keys(CASES) as (keyof typeof CASES)[])('%s refuses its case with a well-formed message', (rule) => {
     const [state, request = ROUTINE, policy = POLICY] = CASES[rule];
     const made = plan(state, policy, request);
     const refusal = made.refusals.find((each) => each.rule === rule);

@@ -1,4 +1,4 @@
-/** Whether a member is near its quota, or has too much free space. */
+/** Determines whether a member is near its quota or has too much free space. */
 import { formatBytes } from '../../config/units.ts';
 import type { AlarmState, MemberState, Policy } from './types.ts';
 import { byId, type View } from './view.ts';
@@ -6,7 +6,7 @@ import { byId, type View } from './view.ts';
 export interface Sizes {
   readonly dbSize: number;
   readonly dbSizeInUse: number;
-  /** Undefined: the member has no quota. */
+  /** Undefined if the member has no quota. */
   readonly quotaBytes: number | undefined;
 }
 
@@ -20,7 +20,7 @@ export function freeBytes({ dbSize, dbSizeInUse }: Pick<Sizes, 'dbSize' | 'dbSiz
   return Math.max(0, dbSize - dbSizeInUse);
 }
 
-/** Share of the quota that the database takes; 0 without a quota. */
+/** Returns the share of the quota that the database uses, or 0 without a quota. */
 export function quotaShareOf({ dbSize, quotaBytes }: Sizes): number {
   return quotaBytes === undefined ? 0 : dbSize / Math.max(1, quotaBytes);
 }
@@ -29,15 +29,18 @@ export function isNearQuota(sizes: Sizes, { quotaShare }: QuotaLimit): boolean {
   return quotaShareOf(sizes) >= quotaShare;
 }
 
-/** Share of the quota from which an alert fires. */
+/** The share of the quota at which an alert fires. */
 export const ALMOST_FULL = 0.95;
 
-/** A defragmentation ends the danger, however few bytes it frees. */
+/** Whether defragmentation takes an almost full member out of danger, however few bytes it frees. */
 export function isRelieved(sizes: Sizes, policy: QuotaLimit): boolean {
   return quotaShareOf(sizes) > ALMOST_FULL && !wouldFill(sizes.dbSizeInUse, sizes, policy);
 }
 
-/** The next write arms NOSPACE, and a defragmentation prevents that. A member can return like this after a cure. */
+/**
+ * Whether the next write raises NOSPACE and defragmentation prevents that. A member that was down during recovery can
+ * return in this state.
+ */
 export function armsNext(sizes: Sizes, policy: QuotaLimit): boolean {
   return quotaShareOf(sizes) >= 1 && !wouldFill(sizes.dbSizeInUse, sizes, policy);
 }
@@ -57,16 +60,16 @@ export function shareText(share: number): string {
 }
 
 /**
- * Some members tell their quota neither in Status nor in readable metrics, such as those of kubeadm
- * before etcd 3.6.6. Their quota may be smaller than etcd's default. But NOSPACE is armed, so the
- * largest file of the cluster has reached it: the cure takes that size as the quota.
+ * Some members report their quota neither in Status nor in readable metrics, such as kubeadm members before etcd 3.6.6.
+ * Their quota may be smaller than the etcd default. But NOSPACE is active, so the largest file in the cluster has
+ * reached it: recovery uses that size as the quota.
  */
 export function sizesInCure(member: MemberState, view: View): Sizes {
   const sizes = sizesOf(member);
   return isQuotaKnown(member) ? sizes : { ...sizes, quotaBytes: largestFile(view) };
 }
 
-/** Assumes at least the default. If the quota is smaller, etcd refuses the test write. */
+/** Assumes at least the default quota. If the quota is smaller, etcd rejects the test write. */
 export function sizesForDisarming(member: MemberState, view: View): Sizes {
   const sizes = sizesOf(member);
   return isQuotaKnown(member) ? sizes : { ...sizes, quotaBytes: Math.max(sizes.quotaBytes ?? 0, largestFile(view)) };
@@ -99,17 +102,21 @@ export function crossed(
   policy: Pick<Policy, 'quotaShare' | 'freeShare' | 'minFree' | 'minGain'>,
 ): Crossing[] {
   const noSpace = alarms.some(({ type }) => type === 'NOSPACE');
-  const found: Crossing[] = noSpace ? [{ what: 'no-space', member: undefined, message: 'NOSPACE is armed' }] : [];
+  const found: Crossing[] = noSpace ? [{ what: 'no-space', member: undefined, message: 'NOSPACE is active' }] : [];
   for (const member of [...members].sort(byId)) {
     const { name, dbSize, voter } = member;
     const free = freeBytes(member);
-    // etcd defragments no learners, and less than minGain is only worth a defragmentation if it prevents NOSPACE.
+    // etcd does not defragment learners, and a gain below minGain is worthwhile only if it prevents NOSPACE.
     if (!voter || (free < policy.minGain && !armsNext(member, policy))) continue;
     if (isNearQuota(member, policy)) {
-      const message = `${name} uses ${shareText(quotaShareOf(member))} of its quota, and ${formatBytes(free)} are free`;
+      const message = `${name} uses ${shareText(quotaShareOf(member))} of its quota, and defragmentation would free ${formatBytes(free)}`;
       found.push({ what: 'near-quota', member: name, message });
     } else if (isTooFree(member, policy)) {
-      found.push({ what: 'too-free', member: name, message: `${formatBytes(free)} of the ${formatBytes(dbSize)} of ${name} are free` });
+      found.push({
+        what: 'too-free',
+        member: name,
+        message: `${name} has ${formatBytes(free)} free in its ${formatBytes(dbSize)} database`,
+      });
     }
   }
   return found;

@@ -7,21 +7,21 @@ export interface View {
   readonly state: ClusterState;
   readonly policy: Policy;
   readonly request: RoundRequest;
-  /** Sorted by id, so that two daemons choose the same member. */
+  /** Sorted by ID, so that two daemons choose the same member. */
   readonly members: readonly MemberState[];
   readonly voters: readonly MemberState[];
-  /** Voters that answer, and below those that do not. */
+  /** `up` holds the voters that respond, and `down` those that do not. */
   readonly up: readonly MemberState[];
   readonly down: readonly MemberState[];
   readonly quorum: number;
-  /** Defined only if all voters name the same voter. */
+  /** Defined only if all voters report the same voter as the leader. */
   readonly leader: MemberState | undefined;
   /** NOSPACE alarms, without orphans. */
   readonly noSpace: readonly AlarmState[];
   readonly orphans: readonly AlarmState[];
-  /** The round cures NOSPACE. Until then, the cluster accepts no writes, so no step waits. */
+  /** The round recovers from NOSPACE. The cluster rejects writes until then, so no step waits. */
   readonly cures: boolean;
-  /** The cure goes on although a member is down: a person has confirmed that, or the daemon may. */
+  /** Recovery continues although a member is down, because an operator has confirmed it or the daemon is allowed to. */
   readonly degraded: boolean;
 }
 
@@ -31,7 +31,7 @@ export function viewOf(state: ClusterState, policy: Policy, request: RoundReques
   const up = voters.filter(({ reachable }) => reachable);
   const named = new Set(up.map(({ leader }) => leader));
   const alarms = state.alarms.filter(({ type }) => type === 'NOSPACE').sort((a, b) => byId({ id: a.memberId }, { id: b.memberId }));
-  // To disarm id 0 would disarm the alarms of all members, so it never counts as an orphan.
+  // Disarming ID 0 would disarm the alarms of all members, so it never counts as an orphan.
   const orphans = alarms.filter(({ memberId }) => !isNobody(memberId) && !members.some(({ id }) => id === memberId));
   const noSpace = alarms.filter((alarm) => !orphans.includes(alarm));
   const cures = isCure(request) && noSpace.length > 0;
@@ -50,7 +50,7 @@ export function viewOf(state: ClusterState, policy: Policy, request: RoundReques
     noSpace,
     orphans,
     cures,
-    // The daemon does without a single member whose process certainly does not run (gates-without.ts).
+    // The daemon continues without a single member that is certainly not running (gates-without.ts).
     degraded:
       cures &&
       (request.kind === 'defrag'
@@ -59,24 +59,27 @@ export function viewOf(state: ClusterState, policy: Policy, request: RoundReques
   };
 }
 
-/** Under NOSPACE, this request means the whole cure. */
+/** Whether this request means the full recovery under NOSPACE. */
 export function isCure(request: RoundRequest): boolean {
   return request.kind === 'routine' || (request.kind === 'defrag' && request.members === 'all' && !request.worthwhile);
 }
 
-/** A person has confirmed the defragmentation. */
+/** Whether an operator has confirmed the defragmentation. */
 export function isConfirmed({ request }: Pick<View, 'request'>): boolean {
   return request.kind === 'defrag' && request.yes;
 }
 
-/** For hints. Under NOSPACE etcd grants no lock, so without the flag the command would leave the work to the elected daemon. */
+/**
+ * Formats a member command for a hint. Under NOSPACE etcd grants no lock, so without --no-coordinate the command would
+ * leave the work to the active daemon.
+ */
 export function memberCommand(kind: 'remove' | 'replace', name: string, { noSpace }: Pick<View, 'noSpace'>): string {
   return `\`${command('etcd-warden', 'member', kind, name, ...(noSpace.length > 0 ? ['--no-coordinate'] : []))}\``;
 }
 
-/** Why a cure may go on although a member is down. */
+/** Explains why recovery may continue although a member is down. */
 export function whyDegraded({ request }: Pick<View, 'request'>): string {
-  return request.kind === 'routine' ? 'its process does not run, and the cluster accepts no writes anyway' : '--degraded allows this';
+  return request.kind === 'routine' ? 'its process is not running, and the cluster rejects writes anyway' : '--degraded allows this';
 }
 
 /** Only metrics distinguish a member that is being defragmented from one that hangs forever. */
@@ -92,7 +95,7 @@ export function isStreaming({ gauges }: Pick<MemberState, 'gauges'>): boolean {
   return (gauges?.snapshotStreams ?? 0) > 0;
 }
 
-/** Raft entries that another member has and this one has not applied. */
+/** Counts the raft entries that another member has and this member has not applied. */
 export function lagOf({ raftAppliedIndex }: MemberState, { members }: Pick<View, 'members'>): bigint {
   const newest = members.reduce((most, { reachable, raftIndex }) => (reachable && raftIndex > most ? raftIndex : most), raftAppliedIndex);
   return newest - raftAppliedIndex;
@@ -117,17 +120,16 @@ export function wasInRound(atMs: number | undefined, { request }: Pick<View, 're
 const LATELY_MS = 3_600_000;
 
 /**
- * If the clock was set back during the round, everything of the last hour counts as done in this
- * round. A step that is left to the next round does less harm than one that is done twice.
+ * If the clock was set back during the round, everything from the last hour counts as done in this round. Leaving a
+ * step to the next round does less harm than running it twice.
  */
 export function withClockSetBack(request: RoundRequest, { nowMs }: Pick<ClusterState, 'nowMs'>): RoundRequest {
   return nowMs < request.since ? { ...request, since: nowMs - LATELY_MS } : request;
 }
 
 /**
- * Whether this time is less than `spanMs` away. Times in the future come from a wrong clock. They
- * count for no longer than the span, so a clock that jumped can neither skip a pause nor extend it
- * for years.
+ * Whether this time is less than `spanMs` away. Times in the future come from a wrong clock. They count for no longer
+ * than the span, so a clock jump can neither skip a delay nor extend it for years.
  */
 export function isWithin(atMs: number, spanMs: number, nowMs: number): boolean {
   return Math.abs(nowMs - atMs) < spanMs;
@@ -137,7 +139,7 @@ export function byId(a: { readonly id: string }, b: { readonly id: string }): nu
   return a.id < b.id ? -1 : a.id > b.id ? 1 : 0;
 }
 
-/** `m1, m2`, sorted by id: the same state always gives the same sentence. */
+/** Returns `m1, m2`, sorted by ID, so that the same state always produces the same message. */
 export function namesOf(members: readonly MemberState[]): string {
   return [...members]
     .sort(byId)

@@ -16,13 +16,13 @@ const STOPPED: Partial<MemberState> = {
 };
 const CURE: HandWork = { kind: 'defrag', members: 'all', worthwhile: false, degraded: false, yes: true };
 
-describe('the command that ends NOSPACE', () => {
+describe('the command that clears NOSPACE', () => {
   const wordsFor = (state: ClusterState): string => {
     const way = wayOutOfNoSpace(state, POLICY);
     return way.kind === 'command' ? way.words.join(' ') : way.kind === 'decision' ? way.decision : way.kind;
   };
 
-  test('works beside a daemon too, and has --degraded only if a member is down', () => {
+  test('also works while a daemon is running, and has --degraded only if a member is down', () => {
     expect(wordsFor(clusterOf(3))).toBe('not-armed');
     expect(wordsFor(fullCluster(3))).toBe('defrag --all --yes --no-coordinate');
     const one = fullCluster(3, { each: (number) => (number === 3 ? STOPPED : {}) });
@@ -40,7 +40,7 @@ describe('the command that ends NOSPACE', () => {
     expect(wordsFor(fullCluster(3, { live: { ...live, estimatedBytes: 100 * MIB } }))).toBe('defrag --all --yes --no-coordinate');
   });
 
-  test('does not exist while a person must decide something', () => {
+  test('does not exist while an operator must decide something', () => {
     expect(wordsFor(fullCluster(3, { live: { keys: 9, bytes: 1900 * MIB, whole: true } }))).toBe('space');
     expect(wordsFor(fullCluster(3, { each: (number) => (number > 1 ? STOPPED : { leader: '', readMs: undefined }) }))).toBe('members');
     expect(wordsFor(fullCluster(3, { disagreement: { members: ['m1'], reason: 'proved' } }))).toBe('data');
@@ -49,7 +49,7 @@ describe('the command that ends NOSPACE', () => {
   });
 });
 
-test('no hint names a command of maintenance that would be refused as well', () => {
+test('no hint suggests a maintenance command that would also be refused', () => {
   let named = 0;
   fc.assert(
     fc.property(states, policies, requests, (state, policy, request) => {

@@ -1,4 +1,7 @@
-/** Which commands a person can use now. Whatever prints a command of maintenance asks here, so that none is refused. */
+/**
+ * Determines which commands an operator can run now. All code that suggests a maintenance command uses this module, so
+ * that no suggested command is refused.
+ */
 import { command } from '../../quote.ts';
 import type { ByHand, Check } from './check.ts';
 import { decided } from './decide.ts';
@@ -6,30 +9,30 @@ import { probablyFullOfLiveData } from './live-data.ts';
 import type { ClusterState, Policy, Refusal, Rule, Work } from './types.ts';
 import { isNobody, viewOf } from './view.ts';
 
-/** What a person has to settle before any command can end NOSPACE. */
+/** What an operator must resolve before any command can clear NOSPACE. */
 export type Decision =
   /** Delete keys, or raise the quota. */
   | 'space'
-  /** Promote or remove a learner: it is too full, and etcd defragments no learners. */
+  /** Promote or remove a learner: it is too full, and etcd does not defragment learners. */
   | 'learner'
   /** Start or replace members, or repair their disks and network. */
   | 'members'
-  /** Find out whose data is right. */
+  /** Determine which members have the correct data. */
   | 'data'
   /** Upgrade etcd, or accept the risk. */
   | 'release'
-  /** Stop another program. */
+  /** Stop another client. */
   | 'program'
-  /** It ends by itself: ask again in a minute. */
+  /** The obstacle clears automatically: check again in a minute. */
   | 'wait';
 
 export type WayOut =
   | { readonly kind: 'not-armed' }
   | {
       readonly kind: 'command';
-      /** After `etcd-warden`. */
+      /** The arguments after `etcd-warden`. */
       readonly words: readonly string[];
-      /** A member is down, so each freeze may stop the whole cluster for a moment. */
+      /** A member is down, so each defragmentation may briefly pause the whole cluster. */
       readonly degraded: boolean;
     }
   | { readonly kind: 'decision'; readonly decision: Decision; readonly refusals: readonly Refusal[] };
@@ -39,8 +42,8 @@ export type HandWork = Exclude<Work, { readonly kind: 'routine' }>;
 export const CURE = { kind: 'defrag', members: 'all', worthwhile: false, degraded: false, yes: true } as const satisfies HandWork;
 
 /**
- * Which command would end NOSPACE now, or what a person must decide first. The daemon may act by itself: then the plan
- * of a `routine` round has an action.
+ * Returns the command that would clear NOSPACE now, or what an operator must decide first. The daemon may also act
+ * automatically, in which case the plan of a `routine` round has an action.
  */
 export function wayOutOfNoSpace(state: ClusterState, policy: Policy): WayOut {
   const armed = state.alarms.filter(({ type }) => type === 'NOSPACE');
@@ -61,22 +64,22 @@ export function wayOutOfNoSpace(state: ClusterState, policy: Policy): WayOut {
 }
 
 /**
- * Why a command of a person would be refused now, with --yes and no further flags. Empty: it would do its work, or has
- * nothing to do.
+ * Returns why a manual command with --yes and no other flags would be refused now. The result is empty if the command
+ * would do its work or has nothing to do.
  */
 export function refusalsOf(work: HandWork, state: ClusterState, policy: Policy): readonly Refusal[] {
   const { refusals, action, complete, cannotEndNospace } = asked(work, state, policy);
   if ((action !== undefined || complete) && cannotEndNospace !== true) return [];
-  // The hints of a refused command must not name the same command again.
+  // The hints of a refused command must not suggest the same command again.
   return refusals.map((check) => told(check, NO_COMMAND));
 }
 
-/** Whether a command of a person would change anything now. */
+/** Whether a manual command would change anything now. */
 export function hasEffect(work: HandWork, state: ClusterState, policy: Policy): boolean {
   return asked(work, state, policy).action !== undefined && refusalsOf(work, state, policy).length === 0;
 }
 
-/** The command line after `etcd-warden`. Under NOSPACE etcd grants no lock, so that only --no-coordinate always works. */
+/** Returns the arguments after `etcd-warden`. Under NOSPACE etcd grants no lock, so only --no-coordinate always works. */
 export function wordsOf(work: HandWork, { alarms, members: all }: Pick<ClusterState, 'alarms' | 'members'>): readonly string[] {
   const nameOf = (id: string): string => {
     const { name = id } = all.find((member) => member.id === id) ?? {};
@@ -100,7 +103,7 @@ export function wordsOf(work: HandWork, { alarms, members: all }: Pick<ClusterSt
 
 const NO_COMMAND: ByHand = { all: undefined, due: undefined };
 
-/** For hints. Each command is tried only if a hint asks for it. */
+/** Provides the commands for hints. Each command is planned only when a hint needs it. */
 export function waysByHand(state: ClusterState, policy: Policy): ByHand {
   const isArmed = state.alarms.some(({ type }) => type === 'NOSPACE');
   const first = (works: readonly HandWork[]): string | undefined => {
@@ -126,7 +129,7 @@ export function told({ rule, member, message, hint }: Check, byHand: ByHand): Re
   return { rule, member, message, ...(text === undefined ? {} : { hint: text }) };
 }
 
-/** As a new command would see the cluster: it obeys no configured limits, and has no lock. */
+/** Plans as a new command would: it ignores configured limits and holds no lock. */
 function asked(work: HandWork, state: ClusterState, policy: Policy): ReturnType<typeof decided> {
   const nowMs = state.nowMs + 1;
   const binding = { emergencyKeep: false, allowSingleMember: false, settle: false };
@@ -143,7 +146,7 @@ const DECISIONS: readonly (readonly [Decision, readonly Rule[]])[] = [
   ['program', ['foreign-snapshot']],
 ];
 
-/** The most serious one, whatever else is refused. */
+/** Returns the most serious decision among the refusals. */
 function decisionOf(refusals: readonly Refusal[]): Decision {
   return DECISIONS.find(([, rules]) => refusals.some(({ rule }) => rules.includes(rule)))?.[0] ?? 'wait';
 }

@@ -1,26 +1,26 @@
 /**
- * The maintenance record as JSON, in etcd and in the state folder:
+ * The maintenance record as JSON, in etcd and in the state directory:
  *
  *   { "schema": 1, "clusterId": "<hex>", "compaction": { "atMs", "revision": "<decimal>", "newest"? },
- *     "defrags": { "<member id, hex>": { "atMs", "tookMs", ... } }, "disarmedMs", "failure": { "atMs", "count", "rule", "reason" },
+ *     "defrags": { "<member ID, hex>": { "atMs", "tookMs", ... } }, "disarmedMs", "failure": { "atMs", "count", "rule", "reason" },
  *     "ended": { "atMs", "member" }? }
  *
- * Only the file contains the cluster id, because without a configuration all clusters share one
+ * Only the file contains the cluster ID, because without a configuration all clusters share one
  * name and one file.
  */
 import { asError } from '../../errors.ts';
 import { decimal, hexId, integer, invalid, list, optional, record, schemaOf, type Reader } from '../../format/shape.ts';
 import type { Past, PastCompaction, PastDefrag } from '../planner/types.ts';
 
-/** Records with a higher number are never overwritten. */
+/** Records with a higher schema version are never overwritten. */
 const RECORD_SCHEMA = 1;
-/** A member takes some hundred bytes. */
+/** Each member takes a few hundred bytes. */
 export const LONGEST_RECORD = 16 * 1024;
 const LAST_DATE_MS = 8.64e15;
 
 const amount: Reader<number> = (value, path) => {
   if (typeof value === 'number' && value >= 0 && value <= LAST_DATE_MS) return value;
-  throw invalid(path, 'a number, not negative', value);
+  throw invalid(path, 'a non-negative number', value);
 };
 const rate: Reader<number> = (value, path) => {
   if (amount(value, path) > 0) return value as number;
@@ -28,7 +28,7 @@ const rate: Reader<number> = (value, path) => {
 };
 const words: Reader<string> = (value, path) => {
   if (typeof value === 'string') return value;
-  throw invalid(path, 'a text', value);
+  throw invalid(path, 'a string', value);
 };
 
 const readDefrag = record<PastDefrag>({
@@ -61,7 +61,7 @@ const readRecord = record<Past & { readonly clusterId: string | undefined }>({
   ended: optional(record<NonNullable<Past['ended']>>({ atMs: amount, member: hexId })),
 });
 
-/** @param clusterId hex */
+/** @param clusterId the cluster ID in hex */
 export function encodeRecord({ compaction, ...past }: Past, clusterId?: string): string {
   const decimals = compaction && { ...compaction, revision: String(compaction.revision) };
   return JSON.stringify({ schema: RECORD_SCHEMA, clusterId, compaction: decimals, ...past });
@@ -69,10 +69,10 @@ export function encodeRecord({ compaction, ...past }: Past, clusterId?: string):
 
 export type DecodedRecord =
   | { readonly past: Past; readonly clusterId: string | undefined }
-  /** Why this is no record. `newer`: a later version wrote it, so it must not be overwritten. */
+  /** Why the text is not a valid record. `newer`: a later version wrote it, so it must not be overwritten. */
   | { readonly reason: string; readonly newer: boolean };
 
-/** Ignores damaged records. That is safe: maintenance then runs once more than necessary. */
+/** Damaged records are ignored. That is safe: maintenance then runs once more than necessary. */
 export function decodeRecord(text: string): DecodedRecord {
   if (text.length > LONGEST_RECORD) return { reason: `it is longer than ${LONGEST_RECORD} bytes`, newer: false };
   try {

@@ -30,13 +30,13 @@ const somePast = fc.uniqueArray(fc.integer({ min: 1, max: 1e6 }), { minLength: 4
 );
 
 describe('the maintenance record', () => {
-  test('can be read as it was written, with 64-bit revisions', () => {
+  test('round-trips, including 64-bit revisions', () => {
     expect(decodeRecord(encodeRecord(everything))).toEqual({ past: everything, clusterId: undefined });
     expect(decodeRecord(encodeRecord(everything, 'f00d'))).toEqual({ past: everything, clusterId: 'f00d' });
     expect(decodeRecord(encodeRecord(NO_PAST))).toEqual({ past: NO_PAST, clusterId: undefined });
   });
 
-  test('keeps the newest of each entry, in any order of merging', () => {
+  test('keeps the newest of each entry, in any merge order', () => {
     fc.assert(
       fc.property(somePast, somePast, (x, y) => {
         const [a, b] = [pastAfter(x), pastAfter(y)];
@@ -77,13 +77,13 @@ describe('the maintenance record', () => {
     }
   });
 
-  test('tells when each kind of step was last done, on any member', () => {
+  test('reports when each kind of step was last done, on any member', () => {
     const more = pastAfter([{ kind: 'defragmented', member: 'beef', defrag: defrag(T - 9) }]);
     expect(lastOf(merged(everything, more))).toEqual({ compact: T, defrag: T + 1, disarm: T + 2 });
     expect(lastOf(NO_PAST)).toEqual({});
   });
 
-  test('counts failures in a row, until a round succeeds', () => {
+  test('counts consecutive failures until a round succeeds', () => {
     const failed = (atMs: number): Change => ({ kind: 'failed', atMs, rule: 'surprise', reason: 'why' });
     const twice = pastAfter([failed(T), failed(T + 1)]);
     expect(pastOf(twice).failure).toEqual({ atMs: T + 1, count: 2, rule: 'surprise', reason: 'why' });
@@ -95,7 +95,7 @@ describe('the maintenance record', () => {
     expect(withChange(NO_PAST, { kind: 'recovered', atMs: T })).toBe(NO_PAST);
   });
 
-  test('loses entries from the future, because a wrong clock would otherwise extend a cooldown for years', () => {
+  test('drops entries from the future, because a wrong clock would otherwise extend a cooldown for years', () => {
     expect(without(everything, T + 4)).toEqual(everything);
     expect(without(everything, T - 1)).toEqual(NO_PAST);
     const some = without(everything, T + 1);
@@ -117,26 +117,26 @@ describe('the maintenance record', () => {
   });
 
   test.each([
-    ['no JSON', '{"schema":1'],
-    ['another document', '[1,2]'],
+    ['invalid JSON', '{"schema":1'],
+    ['a different document', '[1,2]'],
     ['no schema', '{}'],
     ['schema 0', '{"schema":0,"defrags":{}}'],
     ['no defrags', '{"schema":1}'],
     ['a damaged time', '{"schema":1,"defrags":{},"disarmedMs":-1}'],
-    ['a wrong revision', '{"schema":1,"defrags":{},"compaction":{"atMs":1,"revision":"1e9"}}'],
-    ['a compaction without time', '{"schema":1,"defrags":{},"compaction":{"revision":"1"}}'],
-    ['a wrong compaction', '{"schema":1,"defrags":{},"compaction":1}'],
-    ['a wrong member id', '{"schema":1,"defrags":{"m1":{}}}'],
+    ['an invalid revision', '{"schema":1,"defrags":{},"compaction":{"atMs":1,"revision":"1e9"}}'],
+    ['a compaction without a time', '{"schema":1,"defrags":{},"compaction":{"revision":"1"}}'],
+    ['an invalid compaction', '{"schema":1,"defrags":{},"compaction":1}'],
+    ['an invalid member ID', '{"schema":1,"defrags":{"m1":{}}}'],
     ['a defragmentation without sizes', '{"schema":1,"defrags":{"a":{"atMs":1,"tookMs":1,"beforeBytes":1,"afterBytes":1}}}'],
-    ['a defragmentation without sizes before', '{"schema":1,"defrags":{"a":{"atMs":1,"tookMs":1}}}'],
-    ['a failure without reason', '{"schema":1,"defrags":{},"failure":{"atMs":1,"count":1,"rule":"x"}}'],
-    ['a wrong failure', '{"schema":1,"defrags":{},"failure":"x"}'],
+    ['a defragmentation without any size', '{"schema":1,"defrags":{"a":{"atMs":1,"tookMs":1}}}'],
+    ['a failure without a reason', '{"schema":1,"defrags":{},"failure":{"atMs":1,"count":1,"rule":"x"}}'],
+    ['an invalid failure', '{"schema":1,"defrags":{},"failure":"x"}'],
     ['too many bytes', `{"schema":1,"defrags":{},"x":"${'y'.repeat(LONGEST_RECORD)}"}`],
-  ])('is not read with %s', (_, text) => {
+  ])('is rejected if it has %s', (_, text) => {
     expect(decodeRecord(text)).toEqual({ reason: expect.stringMatching(/expected|its schema|JSON|longer/) as string, newer: false });
   });
 
-  test('of a later version is recognized, because it must not be overwritten', () => {
+  test('from a later version is recognized, because it must not be overwritten', () => {
     expect(decodeRecord('{"schema":2,"defrags":[]}')).toMatchObject({ newer: true });
   });
 });

@@ -1,6 +1,6 @@
 /**
- * Changes and merges maintenance records. Two daemons, and two places (etcd and a file), can each
- * know different entries. So every entry has a time, and the newest one wins.
+ * Updates and merges maintenance records. Two daemons, and the two copies (in etcd and in a file), can each have
+ * different entries. Every entry therefore has a timestamp, and the newest one wins.
  */
 import { remembered } from '../planner/rate.ts';
 import type { Past, PastCompaction, PastDefrag } from '../planner/types.ts';
@@ -48,7 +48,7 @@ function withRates(defrag: PastDefrag, before: PastDefrag | undefined): PastDefr
   return before?.atMs === defrag.atMs ? before : { ...defrag, rates: remembered(defrag, before) };
 }
 
-/** The newest of each entry; for equal times, the one of `a`. */
+/** Keeps the newest of each entry. On a tie, the entry from `a` wins. */
 export function merged(a: Past, b: Past): Past {
   const defrags = new Map(Object.entries(a.defrags));
   for (const [member, defrag] of Object.entries(b.defrags)) {
@@ -65,7 +65,7 @@ export function merged(a: Past, b: Past): Past {
   };
 }
 
-/** Leaves out later entries: a wrong clock would extend a cooldown, or hide newer entries. */
+/** Drops entries after `lastMs`: a wrong clock would otherwise extend a cooldown or hide newer entries. */
 export function without({ compaction, defrags, disarmedMs, failure, ended }: Past, lastMs: number): Past {
   const isPast = (atMs = Infinity): boolean => atMs <= lastMs;
   return {
@@ -77,7 +77,7 @@ export function without({ compaction, defrags, disarmedMs, failure, ended }: Pas
   };
 }
 
-/** Only the record needs the end of a series of failures: it replaces older entries. */
+/** Hides the marker that ends a series of failures. Only the stored record needs it, to supersede older entries. */
 export function pastOf(recorded: Past): Past {
   return recorded.failure?.count === 0 ? { ...recorded, failure: undefined } : recorded;
 }

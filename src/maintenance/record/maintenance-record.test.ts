@@ -39,15 +39,15 @@ function inEtcd(): string | undefined {
   return keys.keys.get(KEY)?.value.toString();
 }
 
-describe('the store of the maintenance record', () => {
-  test('lets another daemon with its own state folder know all steps', async () => {
+describe('the maintenance record store', () => {
+  test('shares all steps with another daemon that has its own state directory', async () => {
     const first = open(join(folder, 'one'));
     await first.note(defragmented('a'), signal);
     await first.note({ kind: 'compacted', atMs: T, revision: 7n }, signal);
     expect(await open(join(folder, 'two')).read(signal)).toEqual(first.current());
   });
 
-  test('loses no entry if two processes write at once', async () => {
+  test('loses no entry if two processes write concurrently', async () => {
     const [a, b] = [open(join(folder, 'one')), open(join(folder, 'two'))];
     let other: Promise<void> | undefined;
     keys.before = () => {
@@ -74,8 +74,8 @@ describe('the store of the maintenance record', () => {
     expect(warnings).toEqual([]);
   });
 
-  test('warns once about a silent etcd or a read-only state folder, and goes on', async () => {
-    const dead = async (): Promise<never> => Promise.reject(new WardenError('unreachable', 'no answer'));
+  test('warns once about an unreachable etcd or a read-only state directory, and continues', async () => {
+    const dead = async (): Promise<never> => Promise.reject(new WardenError('unreachable', 'no response'));
     writeFileSync(join(folder, 'file'), '');
     const record = open(join(folder, 'file'), { read: dead, put: dead });
     await record.read(signal);
@@ -84,13 +84,13 @@ describe('the store of the maintenance record', () => {
     expect(Object.keys(record.current().defrags)).toEqual(['a', 'b']);
     expect(warnings).toEqual([
       'cannot read the maintenance record in etcd',
-      'cannot read the maintenance record in the state folder',
-      'cannot write the maintenance record in the state folder',
+      'cannot read the maintenance record in the state directory',
+      'cannot write the maintenance record in the state directory',
       'cannot write the maintenance record in etcd',
     ]);
   });
 
-  test('reads again after a lost answer, and gives up if the key always changes', async () => {
+  test('re-reads after a lost response, and gives up if the key keeps changing', async () => {
     keys.before = (_, carryOut) => {
       keys.before = undefined;
       carryOut();
@@ -104,7 +104,7 @@ describe('the store of the maintenance record', () => {
     expect(warnings).toEqual(['cannot write the maintenance record in etcd']);
   });
 
-  test('replaces other data under the key, but no record of a later version', async () => {
+  test('overwrites other data under the key, but not a record from a later version', async () => {
     keys.set('/etcd-warden/maintenance/main', 'hello');
     const record = open();
     expect((await record.read(signal)).defrags).toEqual({});
@@ -116,7 +116,7 @@ describe('the store of the maintenance record', () => {
     expect(readFileSync(join(folder, 'maintenance/main.json'), 'utf8')).toContain('"b"');
   });
 
-  test('ignores the file of another cluster with the same name', async () => {
+  test('ignores the file of a different cluster with the same name', async () => {
     const other = { ...memoryKeys(), clusterId: () => 2n };
     await open(folder, { ...keys, clusterId: () => 1n }).note({ kind: 'disarmed', atMs: T }, signal);
     expect((await open(folder, other).read(signal)).disarmedMs).toBeUndefined();
@@ -124,7 +124,7 @@ describe('the store of the maintenance record', () => {
     expect(Object.keys((await open(folder, other).read(signal)).defrags)).toEqual(['b']);
     // The file now belongs to the other cluster, but etcd still has the record.
     expect(await open(folder, { ...keys, clusterId: () => 1n }).read(signal)).toMatchObject({ disarmedMs: T, defrags: {} });
-    // Without a quorum, etcd answers no read, but the members still report their cluster id.
+    // Without quorum, etcd serves no reads, but the members still report their cluster ID.
     const silent = { ...keys, read: () => Promise.reject(new WardenError('timeout', 'no quorum')), clusterId: undefined as never };
     const alone = open(folder, silent);
     await alone.read(signal);
@@ -146,7 +146,7 @@ describe('the store of the maintenance record', () => {
     expect((await open().read(signal)).defrags).toEqual({});
   });
 
-  test('ends when the caller aborts, and the file has the entry', async () => {
+  test('stops when the caller aborts, after writing the entry to the file', async () => {
     const stop = new AbortController();
     const hanging = {
       ...keys,

@@ -1,8 +1,8 @@
 /**
- * The maintenance record: when the cluster was last compacted and disarmed, when and how fast each
- * member was defragmented, and the last failure. It is in etcd, so that all daemons know it, and in
- * the state folder, because etcd refuses writes under NOSPACE. It only spaces steps out and
- * predicts their length, so a problem with the record never stops a round.
+ * The maintenance record: when the cluster was last compacted and disarmed, when and how fast each member was
+ * defragmented, and the last failure. It is stored in etcd, so that all daemons share it, and in the state directory,
+ * because etcd rejects writes under NOSPACE. It only spaces steps out and predicts their duration, so a problem with
+ * the record never stops a round.
  */
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -19,7 +19,7 @@ import { merged, NO_PAST, pastOf, without, withChange, type Change } from './ent
 export type { Change } from './entries.ts';
 
 export interface RecordOptions {
-  /** Name of the cluster. */
+  /** The cluster name. */
   readonly name: string;
   readonly stateDir: string;
   readonly keyPrefix: string;
@@ -30,25 +30,25 @@ export interface RecordOptions {
 }
 
 export interface MaintenanceRecordStore {
-  /** Reads and merges both places. @throws only when the signal aborts */
+  /** Reads and merges both copies. @throws only when the signal aborts */
   read(signal: AbortSignal): Promise<Past>;
   /**
-   * What `read` found, with later notes.
-   * @param clusterId hex. If etcd could not be read, the file may belong to another cluster with
-   *   this name, which is then ignored.
+   * Returns what `read` found, plus the changes recorded since.
+   * @param clusterId in hex. If etcd could not be read, the file may belong to a different cluster with this name, and
+   *   is then ignored.
    */
   current(clusterId?: string): Past;
   /**
-   * Writes to both places, if they accept it.
-   * @throws only when the signal aborts; then the file has the change
+   * Writes to both copies, on a best-effort basis.
+   * @throws only when the signal aborts; the file then already has the change
    */
   note(change: Change, signal: AbortSignal): Promise<void>;
   close(): void;
 }
 
-/** Clocks of other machines may be this far ahead. */
+/** Clocks on other hosts may be this far ahead. */
 const CLOCK_DIFFERENCE_MS = 10 * 60_000;
-/** Without a quorum, a read would wait for its whole deadline. */
+/** Without quorum, a read would otherwise wait for the full request timeout. */
 const PATIENCE_MS = 5_000;
 const MOST_TRIES = 5;
 
@@ -58,7 +58,7 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
   const key = Buffer.from(`${options.keyPrefix.replace(/\/+$/, '')}/maintenance/${options.name}`);
   const path = join(options.stateDir, 'maintenance', `${options.name}.json`);
   let past: Past = NO_PAST;
-  /** The cluster id in the file, as long as etcd has not told its own. */
+  /** The cluster ID from the file, until etcd has reported its own. */
   let unconfirmed: string | undefined;
   const warned = new Set<string>();
 
@@ -71,11 +71,11 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
   function parse(text: string, where: string): { readonly past: Past; readonly clusterId?: string | undefined; readonly newer: boolean } {
     const decoded = decodeRecord(text);
     if ('past' in decoded) return { ...decoded, past: without(decoded.past, now().getTime() + CLOCK_DIFFERENCE_MS), newer: false };
-    warnOnce({ where, reason: decoded.reason, error: decoded.reason }, 'this is not a maintenance record of etcd-warden; it is ignored');
+    warnOnce({ where, reason: decoded.reason, error: decoded.reason }, 'ignoring an invalid maintenance record');
     return { past: NO_PAST, newer: decoded.newer };
   }
 
-  /** Undefined until etcd has answered a read. */
+  /** Returns undefined until etcd has responded to a read. */
   function clusterId(): string | undefined {
     const id = keys.clusterId?.();
     return id === undefined ? undefined : hex(id);
@@ -89,9 +89,12 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
       const [ours, theirs] = [clusterId(), found.clusterId];
       unconfirmed = ours === undefined ? theirs : undefined;
       if (ours === undefined || theirs === undefined || ours === theirs) return found.past;
-      logger.debug({ path, clusterId: ours, recorded: theirs }, 'the maintenance record in the state folder belongs to another cluster');
+      logger.debug(
+        { path, clusterId: ours, recorded: theirs },
+        'the maintenance record in the state directory belongs to a different cluster',
+      );
     } catch (error) {
-      warnOnce({ err: asError(error), path }, 'cannot read the maintenance record in the state folder');
+      warnOnce({ err: asError(error), path }, 'cannot read the maintenance record in the state directory');
     }
     return NO_PAST;
   }
@@ -100,11 +103,11 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
     try {
       await replaceSmallFile(path, encodeRecord(past, clusterId()), { synced: true });
     } catch (error) {
-      warnOnce({ err: asError(error), path }, 'cannot write the maintenance record in the state folder');
+      warnOnce({ err: asError(error), path }, 'cannot write the maintenance record in the state directory');
     }
   }
 
-  /** Merges with the present record. Writes only if no other process has changed it meanwhile. */
+  /** Merges with the record in etcd, and writes only if no other process has changed it in the meantime. */
   async function toEtcd(signal: AbortSignal): Promise<void> {
     for (let tries = 0; tries < MOST_TRIES; tries++) {
       const present = (await keys.read([key], signal)).get(keyText(key));
@@ -117,7 +120,7 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
       }
       const put = { key, value: Buffer.from(encodeRecord(past)), modRevision: present?.modRevision ?? 0n, lease: 0n };
       if ((await keys.put([put], signal)).outcome === 'put') return;
-      // The key was changed, or the answer was lost. The next read shows which.
+      // The key was changed, or the response was lost. The next read shows which.
     }
     throw new WardenError('changed-meanwhile', `another process changed ${key.toString()} ${MOST_TRIES} times in a row`);
   }
@@ -129,7 +132,7 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
       signal.throwIfAborted();
       const fields = { err: asError(error), key: key.toString() };
       if (error instanceof WardenError && error.code === 'no-space')
-        logger.debug(fields, 'the maintenance record waits until etcd accepts writes');
+        logger.debug(fields, 'the maintenance record will be written when etcd accepts writes again');
       else warnOnce(fields, `cannot ${verb} the maintenance record in etcd`);
     }
   }
@@ -155,7 +158,7 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
   };
 }
 
-/** Reads one byte more than a record can have. @returns undefined if there is no file */
+/** Reads one byte more than the maximum record size. @returns undefined if there is no file */
 async function readRecordFile(path: string): Promise<string | undefined> {
   const file = await open(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined;

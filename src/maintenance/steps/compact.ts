@@ -1,14 +1,13 @@
 /**
  * Compacts the history, and waits until every member has freed its space.
  *
- * etcd answers when one member has deleted the old revisions, but the others may still work
- * (apply.go). So each member is asked for the same compaction again, and answers when it is done.
- * If a member cannot be asked, its bytes in use must stop falling.
+ * etcd responds when one member has deleted the old revisions, but the others may still be working (apply.go). The same
+ * compaction is therefore requested again from each member, which responds when it is done. If a member cannot be
+ * queried, its bytes in use must stop falling.
  *
- * Even then the bytes in use are out of date. etcd reads them at the start of a transaction
- * (backend.go, begin), and freed pages count only after up to three more commits. Without writes
- * there are no commits. So the last three revisions are compacted one by one: each compaction is a
- * commit on every member, and NOSPACE does not refuse it.
+ * Even then the bytes in use are stale. etcd reads them at the start of a transaction (backend.go, begin), and freed
+ * pages count only after up to three more commits. Without writes there are no commits. The last three revisions are
+ * therefore compacted one at a time: each compaction is a commit on every member, and etcd allows it under NOSPACE.
  */
 import { formatBytes } from '../../config/units.ts';
 import { crashPoint } from '../../crash-points.ts';
@@ -18,11 +17,11 @@ import type { Action, ClusterState } from '../planner/types.ts';
 import { memberOf, nameOf, pause, surprise, withMember, type StepOutcome, type StepSetting } from './setting.ts';
 
 const LAST_ONES = 3n;
-/** For the time limit. etcd rests 10 ms after each 1000 keys (--compaction-sleep-interval). */
+/** Used to compute the timeout. etcd sleeps 10 ms after every 1000 keys (--compaction-sleep-interval). */
 const SLOWEST_BYTES_PER_SECOND = 5e6;
-/** etcd commits every 100 ms at most, so falling sizes show within this many looks. */
+/** etcd commits at least every 100 ms, so falling sizes show within this many probes. */
 const QUIET_LOOKS = 3;
-/** Pages that wait for the end of a read change the size by less than this. */
+/** Pages that are waiting for a read to finish change the size by less than this. */
 const NOISE_BYTES = 1 << 20;
 
 /** @throws WardenError `surprise` when a member does not finish, or etcd's own error */
@@ -49,11 +48,11 @@ export async function compact(
   crashPoint('after-compact');
   const isOver = await askEach(revision, state, setting, limitMs);
   const after = await untilQuiet(setting, limitMs, isOver ? 1 : QUIET_LOOKS);
-  // The compacted revision says more than the answer, if a member tells it.
+  // The compacted revision, if a member reports it, is more reliable than the response.
   if (after.compactRevision === undefined ? outcome === 'unclear' : after.compactRevision < revision) {
     throw surprise(
-      `the cluster should be compacted up to revision ${text}, but it is at ${after.compactRevision ?? 'an unknown one'}`,
-      'check the logs of the members; the next round begins again',
+      `the cluster should be compacted up to revision ${text}, but its compacted revision is ${after.compactRevision ?? 'unknown'}`,
+      'check the etcd logs; the next round will retry',
     );
   }
   const tookMs = Math.round(performance.now() - started);
@@ -61,7 +60,7 @@ export async function compact(
   const gone = state.compactRevision === undefined ? undefined : String(revision - before);
   const message =
     outcome === 'already'
-      ? `revision ${text} was compacted already`
+      ? `revision ${text} was already compacted`
       : `compacted up to ${newest === true ? 'the newest revision, ' : 'revision '}${text}: removed ${goneText(gone)}, and freed ${formatBytes(freed)} on the fullest member`;
   events.logger.info({ revision: text, newest: newest === true, gone, outcome, tookMs, freed }, LOG_MESSAGES.compacted);
   await setting.note({ kind: 'compacted', atMs: setting.now().getTime(), revision, ...(newest === true ? { newest } : {}) });
@@ -69,19 +68,19 @@ export async function compact(
 }
 
 /**
- * `unclear`: the answer is late or lost, so the compaction may have begun or not.
+ * `unclear`: the response timed out or was lost, so the compaction may or may not have started.
  * @throws WardenError etcd's own error
  */
 async function compactOnce(revision: bigint, setting: StepSetting, timeoutMs: number): Promise<'compacted' | 'already' | 'unclear'> {
   const { events, upkeep, signal } = setting;
-  return withReports(setting, 'the compaction still runs', async () => {
+  return withReports(setting, 'the compaction is still running', async () => {
     try {
       return await upkeep.compact(revision, { timeoutMs, signal });
     } catch (error) {
       signal.throwIfAborted();
       const { code, message } = errorDetails(error);
       if (code !== 'timeout' && code !== 'unreachable') throw error;
-      events.logger.warn({ revision: String(revision), code, error }, `no answer to the compaction: ${message}`);
+      events.logger.warn({ revision: String(revision), code, error }, `no response to the compaction request: ${message}`);
       return 'unclear';
     }
   });
@@ -92,7 +91,7 @@ function goneText(revisions: string | undefined): string {
   return revisions === '1' ? '1 revision' : `${revisions} revisions`;
 }
 
-/** Waits for a compaction that another program began. */
+/** Waits for a compaction that another client started. */
 export async function awaitCompaction(
   action: Extract<Action, { kind: 'await-compaction' }>,
   state: ClusterState,
@@ -109,7 +108,7 @@ export async function awaitCompaction(
   return { action: 'await-compaction', member: undefined, tookMs, message };
 }
 
-/** Waits until these snapshots are read, or until the time is over. */
+/** Waits until these snapshots have been read, or until the timeout. */
 export async function awaitSnapshot(
   { members, atMostMs }: Extract<Action, { kind: 'await-snapshot' }>,
   state: ClusterState,
@@ -125,14 +124,14 @@ export async function awaitSnapshot(
     const isOpen = now.members.some(({ id, gauges }) => members.includes(id) && (gauges?.snapshotStreams ?? 0) > 0);
     if (!isOpen || tookMs >= atMostMs) {
       const message = isOpen
-        ? `a program still reads a snapshot from ${names}; the other members come first`
-        : `waited until the snapshots of ${names} were read`;
+        ? `a client is still reading a snapshot from ${names}; continuing with the other members first`
+        : `waited for the snapshot readers on ${names} to finish`;
       return { action: 'await-snapshot', member: undefined, tookMs, message };
     }
     if (tookMs - toldMs >= pace.tellMs) {
       toldMs = tookMs;
       const seconds = Math.ceil((atMostMs - tookMs) / 1000);
-      events.progress({ step: 'await-snapshot', message: `waiting until the snapshots of ${names} are read, ${seconds} s at most` });
+      events.progress({ step: 'await-snapshot', message: `waiting up to ${seconds} s for the snapshot readers on ${names} to finish` });
     }
     await pause(Math.min(pace.pollMs, atMostMs - tookMs), signal);
   }
@@ -142,7 +141,7 @@ export async function awaitSnapshot(
 async function askEach(revision: bigint, state: ClusterState, setting: StepSetting, timeoutMs: number): Promise<boolean> {
   const { signal, events } = setting;
   const reachable = state.members.filter((member) => member.reachable);
-  // A member without quorum would answer only at its deadline.
+  // A member without quorum would not respond before the deadline.
   const members = reachable.filter(({ voter, readMs }) => voter && readMs !== undefined);
   const done = await withReports(setting, 'waiting for every member to finish compacting', () =>
     Promise.all(
@@ -151,7 +150,7 @@ async function askEach(revision: bigint, state: ClusterState, setting: StepSetti
           () => true,
           (error: unknown) => {
             signal.throwIfAborted();
-            events.logger.warn({ member: member.name, err: asError(error) }, 'a member does not say whether it has compacted');
+            events.logger.warn({ member: member.name, err: asError(error) }, 'cannot confirm that a member has finished compacting');
             return false;
           },
         ),
@@ -161,7 +160,7 @@ async function askEach(revision: bigint, state: ClusterState, setting: StepSetti
   return done.every(Boolean) && members.length === reachable.length;
 }
 
-/** Waits until no reachable member compacts in this many looks in a row. */
+/** Waits until no reachable member is compacting in this many consecutive probes. */
 async function untilQuiet(setting: StepSetting, limitMs: number, looks: number): Promise<ClusterState> {
   const end = performance.now() + limitMs;
   let before: ClusterState | undefined;
@@ -176,7 +175,7 @@ async function untilQuiet(setting: StepSetting, limitMs: number, looks: number):
     if (performance.now() > end) {
       throw surprise(
         `${names || 'the members'} had not finished compacting after ${Math.round(limitMs / 1000)} s`,
-        'an overloaded disk compacts slowly; defragmentation waits until that is over',
+        'an overloaded disk compacts slowly; defragmentation waits until the compaction finishes',
       );
     }
     await pause(setting.pace.pollMs, setting.signal);

@@ -1,8 +1,7 @@
 /**
- * Defragments one member, which answers no request meanwhile. The call is sent once, on a
- * connection of its own. The member goes on when the call is cancelled, times out or fails (etcd,
- * maintenance.go, Defragment). So the step ends only when the member has answered a linearizable
- * read, even if the call has failed.
+ * Defragments one member, which serves no requests in the meantime. The call is sent once, on a dedicated connection.
+ * The member continues even if the call is canceled, times out or fails (etcd, maintenance.go, Defragment). The step
+ * therefore ends only when the member has served a linearizable read, even if the call failed.
  */
 import { crashPoint } from '../../crash-points.ts';
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
@@ -19,22 +18,18 @@ type Defrag = Extract<Action, { kind: 'defrag' }>;
 
 /** A defragmentation is overdue after this many times its predicted time. */
 const OVERDUE_FACTOR = 3;
-/**
- * The file must shrink by this share of the expected gain. Clients may write meanwhile, and new
- * pages are not filled completely.
- */
+/** The file must shrink by this share of the expected gain. Clients may write in the meantime, and new pages are not filled completely. */
 const EXPECTED_SHARE = 0.25;
 /** For a smaller gain the file need not shrink: a few writes can use it up. */
 const GAIN_THAT_COUNTS = 4 << 20;
 
 /**
- * @param state what the plan was made from
- * @throws WardenError `surprise`, `interrupted` (the member may still be frozen), or etcd's own
- *   error
+ * @param state the cluster state that the plan was based on
+ * @throws WardenError `surprise`, `interrupted` (the member may still be blocked), or etcd's own error
  */
 export async function defragment(action: Defrag, state: ClusterState, setting: StepSetting): Promise<StepOutcome> {
   const member = memberOf(state, action.member);
-  if (member === undefined || !member.reachable) return { stale: `${action.member} does not answer any more` };
+  if (member === undefined || !member.reachable) return { stale: `${action.member} no longer responds` };
   return withMember(setting, member, async (client) => {
     const status = await client.status(setting.signal).catch((error: unknown) => {
       setting.signal.throwIfAborted();
@@ -42,25 +37,25 @@ export async function defragment(action: Defrag, state: ClusterState, setting: S
       if (code !== 'timeout' && code !== 'unreachable') throw error;
       return message;
     });
-    // Another process may have frozen it since the last look.
-    if (typeof status === 'string') return { stale: `${member.name} does not answer any more: ${status}`, elsewhere: true };
+    // Another process may have started to defragment the member since the last probe.
+    if (typeof status === 'string') return { stale: `${member.name} no longer responds: ${status}`, elsewhere: true };
     const reason = whyStale(action, member, state, status);
     if (reason !== undefined) return { stale: reason };
     return await freeze(action, member, state, client, setting);
   });
 }
 
-/** The last check before the freeze: the member may have become the leader since the plan. */
+/** The last check before defragmentation: the member may have become the leader since the plan was made. */
 function whyStale(
   { leads }: Defrag,
   { id, name, endpoint }: MemberState,
   { clusterId }: ClusterState,
   status: MemberStatus,
 ): string | undefined {
-  if (hex(status.memberId) !== id || hex(status.clusterId) !== clusterId) return `${endpoint} leads to another member`;
-  if (status.leader === 0n) return `${name} knows no leader`;
+  if (hex(status.memberId) !== id || hex(status.clusterId) !== clusterId) return `${endpoint} reaches a different member`;
+  if (status.leader === 0n) return `${name} reports no leader`;
   if ((status.leader === status.memberId) === leads) return undefined;
-  return leads ? `${name} does not lead any more` : `${name} has become the leader`;
+  return leads ? `${name} is no longer the leader` : `${name} has become the leader`;
 }
 
 async function freeze(
@@ -83,8 +78,8 @@ async function freeze(
     signal: AbortSignal.any([signal, end.signal]),
     memberId: BigInt(`0x${member.id}`),
     onSent: () => {
-      // A login and a check of the member's id come first. They freeze nothing, so they must not
-      // count as a slow defragmentation.
+      // Authentication and a check of the member ID come first. They block nothing, so they must not count toward the
+      // defragmentation time.
       started = performance.now();
       setTimeout(() => crashPoint('mid-defrag'), FROZEN_MS).unref();
     },
@@ -94,20 +89,23 @@ async function freeze(
   crashPoint('after-defrag');
   const after = await untilBack(member, setting);
   const afterBytes = (memberOf(after, member.id) ?? member).dbSize;
-  const sizes = `its database had ${formatBytes(beforeBytes)} and now has ${formatBytes(afterBytes)}`;
+  const sizes = `its database size was ${formatBytes(beforeBytes)} and is now ${formatBytes(afterBytes)}`;
   if (call.outcome === 'failed') {
     if (call.error instanceof WardenError && call.error.code === 'permission-denied') throw call.error;
-    const hint = `it answers again, and ${sizes}; check its log and the free space of its data directory`;
+    const hint = `the member responds again, and ${sizes}; check its log and the free space in its data directory`;
     throw surprise(`the defragmentation of ${name} failed: ${call.error.message}`, hint, call.error);
   }
   if (call.outcome === 'lost') {
-    const hint = `${sizes}; check its log, and any proxy before it`;
-    throw surprise(`${name} answers reads again, but never answered its defragmentation in ${formatDurationShort(tookMs)}`, hint);
+    const hint = `${sizes}; check its log, and any proxy in front of it`;
+    throw surprise(
+      `${name} serves reads again, but never responded to the defragmentation request in ${formatDurationShort(tookMs)}`,
+      hint,
+    );
   }
   refuseNewCorrupt(state, after);
   if (gainBytes >= GAIN_THAT_COUNTS && beforeBytes - afterBytes < gainBytes * EXPECTED_SHARE) {
-    const message = `the defragmentation of ${name} should free ${formatBytes(gainBytes)}, but ${sizes}`;
-    throw surprise(message, 'a client may write as fast as space becomes free; see `etcd-warden status`');
+    const message = `the defragmentation of ${name} should have freed ${formatBytes(gainBytes)}, but ${sizes}`;
+    throw surprise(message, 'a client may be writing as fast as space is freed; see `etcd-warden status`');
   }
   events.logger.info({ member: name, predictedMs, tookMs, before: beforeBytes, after: afterBytes }, LOG_MESSAGES.defragFinished);
   const { revision, compactRevision } = after;
@@ -136,13 +134,13 @@ async function freeze(
   };
 }
 
-/** This long after it was sent, the request has arrived. Even an empty database takes 3 ms. */
+/** The request has arrived this long after it was sent. Even an empty database takes 3 ms to defragment. */
 const FROZEN_MS = 2;
 
 type Call =
   | { readonly outcome: 'answered'; readonly overdue: boolean }
   | { readonly outcome: 'failed'; readonly error: Error }
-  /** Overdue, although the member answers everything else. */
+  /** The call is overdue, although the member responds to everything else. */
   | { readonly outcome: 'lost' };
 
 async function watchCall(rpc: Promise<void>, action: Defrag, member: MemberState, setting: StepSetting): Promise<Call> {
@@ -164,12 +162,12 @@ async function watchCall(rpc: Promise<void>, action: Defrag, member: MemberState
     if (!overdue && tookMs > overdueMs) {
       overdue = true;
       const fields = { member: name, tookMs: Math.round(tookMs), predictedMs: action.predictedMs };
-      events.logger.error(fields, 'a defragmentation takes far longer than predicted; maintenance waits for the member');
+      events.logger.error(fields, 'defragmentation is taking much longer than predicted; waiting for the member');
     }
     const took = formatDurationShort(Math.max(1, Math.round(tookMs / 1000) * 1000));
-    progress(`defragmenting ${name} for ${took}${overdue ? `, far longer than the predicted ${predicted}` : ` of about ${predicted}`}`);
+    progress(`defragmenting ${name} for ${took}${overdue ? `, much longer than the predicted ${predicted}` : ` of about ${predicted}`}`);
   };
-  progress(`defragmenting ${name}, which answers no request for about ${predicted}`);
+  progress(`defragmenting ${name}, which blocks its requests for about ${predicted}`);
   const reports = setInterval(report, pace.tellMs);
   try {
     const call = await Promise.race([answer, watchCluster(member, action.leads, () => overdue, setting, stop)]);
@@ -177,8 +175,8 @@ async function watchCall(rpc: Promise<void>, action: Defrag, member: MemberState
     return call;
   } catch (error) {
     if (!setting.signal.aborted) throw error;
-    throw new WardenError('interrupted', `stopped during the defragmentation of ${name}, which goes on: etcd cannot cancel it`, {
-      hint: `no other step was begun; it may take ${predicted} or longer, see \`etcd-warden status\``,
+    throw new WardenError('interrupted', `stopped during the defragmentation of ${name}, which continues: etcd cannot cancel it`, {
+      hint: `no other step was started; the defragmentation may take ${predicted} or longer, see \`etcd-warden status\``,
       cause: error,
     });
   } finally {
@@ -187,7 +185,7 @@ async function watchCall(rpc: Promise<void>, action: Defrag, member: MemberState
   }
 }
 
-/** Resolves only for an overdue call, if the member is dead or answers everything else. */
+/** Resolves only for an overdue call, if the member is dead or responds to everything else. */
 async function watchCluster(
   { id, name }: MemberState,
   leads: boolean,
@@ -200,7 +198,7 @@ async function watchCluster(
   let deadSince: number | undefined;
   for (let well = 0; well < 3;) {
     await pause(pace.tellMs, stop);
-    // If no member answers, the next look may succeed.
+    // If no member responds, the next probe may succeed.
     const state = await setting.look(stop).then(
       (sight) => sight.state,
       () => undefined,
@@ -209,9 +207,9 @@ async function watchCluster(
     const frozen = state && memberOf(state, id);
     const leader = state?.members.find((one) => one.reachable && one.leader !== '' && one.id !== id)?.leader;
     const isLedByOther = leader !== undefined && leader !== id;
-    // etcd cannot cancel the defragmentation, so only the log can say this.
+    // etcd cannot cancel the defragmentation, so this can only be logged.
     if (!leads && ledByOther && !isLedByOther)
-      events.logger.error({ member: name, leader }, 'the member that is being defragmented leads, or there is no leader');
+      events.logger.error({ member: name, leader }, 'the member being defragmented is the leader, or there is no leader');
     ledByOther = isLedByOther;
     deadSince = seemsDead(frozen) ? (deadSince ?? performance.now()) : undefined;
     // A proxy can keep the call to a dead member open.
@@ -225,7 +223,7 @@ function refuseNewCorrupt(before: ClusterState, after: ClusterState): void {
   const corrupt = (state: ClusterState): number => state.alarms.filter(({ type }) => type === 'CORRUPT').length;
   if (corrupt(after) <= corrupt(before)) return;
   throw surprise(
-    'etcd armed CORRUPT during the defragmentation of a member',
-    'find the wrong member before you change anything: see https://etcd.io/docs/latest/op-guide/data_corruption/',
+    'etcd raised CORRUPT during the defragmentation of a member',
+    'find the corrupt member before you change anything: see https://etcd.io/docs/latest/op-guide/data_corruption/',
   );
 }

@@ -1,6 +1,6 @@
 /**
- * Disarms NOSPACE for each member by its id. Id 0 would disarm all alarms, and could remove a new
- * CORRUPT alarm too. A test write then proves that etcd accepts writes again.
+ * Disarms NOSPACE for each member by its ID. ID 0 would disarm all alarms, and could also remove a new CORRUPT alarm. A
+ * test write then verifies that etcd accepts writes again.
  */
 import { crashPoint } from '../../crash-points.ts';
 import { asError, WardenError } from '../../errors.ts';
@@ -8,7 +8,7 @@ import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Action, ClusterState, MemberState } from '../planner/types.ts';
 import { nameOf, surprise, withMember, type StepOutcome, type StepSetting } from './setting.ts';
 
-/** @throws WardenError `surprise` when etcd still refuses writes, or etcd's own error */
+/** @throws WardenError `surprise` when etcd still rejects writes, or etcd's own error */
 export async function disarm(
   { members, orphans }: Extract<Action, { kind: 'disarm' }>,
   state: ClusterState,
@@ -16,19 +16,19 @@ export async function disarm(
 ): Promise<StepOutcome> {
   const { events, signal } = setting;
   const through = leaderOrVoter(state);
-  if (through === undefined) return { stale: 'no voter answers' };
+  if (through === undefined) return { stale: 'no voter responds' };
   const ids = members.map((id) => BigInt(`0x${id}`));
-  if (ids.length === 0 || ids.includes(0n)) throw new Error('a disarming must name each member');
+  if (ids.length === 0 || ids.includes(0n)) throw new Error('a disarm action must name each member');
   const names = members.map((id) => nameOf(state, id)).join(', ');
   const started = performance.now();
-  events.progress({ step: 'disarm', message: `disarming NOSPACE of ${names}` });
+  events.progress({ step: 'disarm', message: `disarming NOSPACE for ${names}` });
   crashPoint('before-disarm');
   await withMember(setting, through, async (client) => {
     for (const id of ids) await client.disarmNoSpace(id, signal);
   });
   crashPoint('mid-disarm');
   if (!orphans) {
-    // Even if the test write fails, the next disarming must wait.
+    // Even if the test write fails, the next disarm must wait.
     await setting.note({ kind: 'disarmed', atMs: setting.now().getTime() });
     await proveWrite(setting);
   }
@@ -36,14 +36,14 @@ export async function disarm(
   const left = after.alarms.filter(({ type, memberId }) => type === 'NOSPACE' && members.includes(memberId));
   if (left.length > 0) {
     throw surprise(
-      `etcd armed NOSPACE of ${left.map(({ memberId }) => nameOf(state, memberId)).join(', ')} again`,
-      'clients use up the quota as fast as it becomes free: raise --quota-backend-bytes, or delete keys',
+      `etcd raised NOSPACE again for ${left.map(({ memberId }) => nameOf(state, memberId)).join(', ')}`,
+      'clients fill the quota as fast as space is freed: raise --quota-backend-bytes, or delete keys',
     );
   }
   crashPoint('after-disarm');
   const tookMs = Math.round(performance.now() - started);
   events.logger.info({ members: names, orphans, tookMs }, LOG_MESSAGES.noSpaceDisarmed);
-  const message = `disarmed NOSPACE of ${names}${orphans ? '' : '; a test key was written and deleted'}`;
+  const message = `disarmed NOSPACE for ${names}${orphans ? '' : '; a test key was written and deleted'}`;
   return { action: 'disarm', member: members.length === 1 ? names : undefined, tookMs, message };
 }
 
@@ -53,12 +53,12 @@ async function proveWrite({ upkeep, keyPrefix, signal }: StepSetting): Promise<v
   } catch (error) {
     signal.throwIfAborted();
     if (error instanceof WardenError && error.code === 'permission-denied') throw error;
-    const hint = 'see `etcd-warden status`: the alarm may be armed again, or the cluster may have no majority';
-    throw surprise(`NOSPACE is disarmed, but etcd still refuses a write: ${asError(error).message}`, hint, error);
+    const hint = 'see `etcd-warden status`: the alarm may be active again, or the cluster may have lost quorum';
+    throw surprise(`NOSPACE is disarmed, but etcd still rejects writes: ${asError(error).message}`, hint, error);
   }
 }
 
-/** The leader knows the alarms first. */
+/** Prefers the leader, which learns of alarms first. */
 function leaderOrVoter({ members }: ClusterState): MemberState | undefined {
   const voters = members.filter(({ voter, reachable }) => voter && reachable);
   return voters.find(({ id, leader }) => leader === id) ?? voters[0];

@@ -1,4 +1,4 @@
-/** Moves leadership before the leader is defragmented (see planner/defragmentation.ts). */
+/** Transfers leadership before the leader is defragmented (see planner/defragmentation.ts). */
 import { crashPoint } from '../../crash-points.ts';
 import { WardenError } from '../../errors.ts';
 import { handOverLeadership } from '../../etcd/hand-over.ts';
@@ -6,7 +6,7 @@ import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Action, ClusterState } from '../planner/types.ts';
 import { memberOf, nameOf, surprise, withMember, type StepOutcome, type StepSetting } from './setting.ts';
 
-const HINT = 'the leader was not defragmented; look for an overloaded or separated member, and try again';
+const HINT = 'the leader was not defragmented; check for an overloaded or partitioned member, and retry';
 
 /** @throws WardenError `surprise` when no other member becomes the leader */
 export async function moveLeader(
@@ -16,9 +16,9 @@ export async function moveLeader(
 ): Promise<StepOutcome> {
   const { events, signal, pace } = setting;
   const [from, to] = [memberOf(state, action.from), memberOf(state, action.to)];
-  if (from === undefined || to === undefined) return { stale: 'a member is gone' };
+  if (from === undefined || to === undefined) return { stale: 'a member has left the cluster' };
   const started = performance.now();
-  events.progress({ step: 'move-leader', subject: to.name, message: `moving leadership from ${from.name} to ${to.name}` });
+  events.progress({ step: 'move-leader', subject: to.name, message: `transferring leadership from ${from.name} to ${to.name}` });
   crashPoint('before-move-leader');
   let hadLeft = false;
   const moved = await handOverLeadership({
@@ -33,26 +33,26 @@ export async function moveLeader(
     pollMs: Math.min(100, pace.pollMs),
     signal,
   });
-  if ('reason' in moved) throw surprise(`${to.name} should lead, but ${moved.reason}`, HINT);
-  // An election was faster, or another process: etcd drops a transfer when it is asked for one to another member (raft.go,
-  // MsgTransferLeader). Any other leader will do, and the next plan decides.
+  if ('reason' in moved) throw surprise(`cannot transfer leadership to ${to.name}: ${moved.reason}`, HINT);
+  // An election or another process was faster: etcd drops a transfer when it receives a transfer request for a
+  // different member (raft.go, MsgTransferLeader). Any other leader will do, and the next plan decides.
   if (hadLeft || memberOf(moved.view.state, to.id)?.leader !== to.id)
-    return { stale: `${from.name} no longer leads, but not because it handed over to ${to.name}`, elsewhere: true };
+    return { stale: `${from.name} is no longer the leader, but not because of the transfer to ${to.name}`, elsewhere: true };
   crashPoint('after-move-leader');
   const tookMs = Math.round(performance.now() - started);
   events.logger.info({ from: from.name, to: to.name, tookMs }, LOG_MESSAGES.leadershipMoved);
-  const message = `${to.name} leads instead of ${from.name}`;
+  const message = `transferred leadership from ${from.name} to ${to.name}`;
   return { action: 'move-leader', member: to.name, tookMs, message };
 }
 
-/** Every voter that answers must be in the same term, and take part in the quorum. */
+/** Every voter that responds must be in the same term and take part in the quorum. */
 function whyNotLeft(old: string, state: ClusterState): string | undefined {
   const voters = state.members.filter((member) => member.voter && member.reachable);
   const [only = '', ...others] = new Set(voters.map(({ leader }) => leader));
-  if (only === '' || others.length > 0) return 'the members name different leaders';
-  if (only === old) return `${nameOf(state, only)} leads`;
+  if (only === '' || others.length > 0) return 'the members report different leaders';
+  if (only === old) return `${nameOf(state, only)} is still the leader`;
   const terms = new Set(voters.map(({ raftTerm }) => raftTerm));
   return terms.size === 1 && voters.every(({ readMs }) => readMs !== undefined)
     ? undefined
-    : 'not every voter is in its term and answers reads';
+    : "not every voter is in the new leader's term and serves reads";
 }

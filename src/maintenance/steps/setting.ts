@@ -1,4 +1,4 @@
-/** What every step needs, and how long it waits. */
+/** The context and the timeouts that all steps share. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { JobContext } from '../../context.ts';
 import type { MemberClient } from '../../etcd/member.ts';
@@ -14,7 +14,7 @@ export interface StepSetting {
   readonly look: (signal: AbortSignal) => Promise<Sight>;
   readonly open: (endpoint: string) => StepClient;
   readonly upkeep: Pick<Upkeep, 'compact' | 'provePut'>;
-  /** Of etcd-warden's own keys in etcd, without a slash at the end. */
+  /** The prefix of etcd-warden's own keys in etcd, without a trailing slash. */
   readonly keyPrefix: string;
   readonly note: (change: Change) => Promise<void>;
   readonly events: Pick<JobContext, 'logger' | 'progress'>;
@@ -23,20 +23,20 @@ export interface StepSetting {
   readonly pace: Pace;
 }
 
-/** All in ms. */
+/** Intervals and timeouts, all in ms. */
 export interface Pace {
   readonly pollMs: number;
-  /** Between two progress messages, and between two looks at the others during a freeze. */
+  /** The interval between progress messages, and between probes of the other members during a defragmentation. */
   readonly tellMs: number;
-  /** A defragmentation is overdue after this, and after three times its predicted time. */
+  /** A defragmentation is overdue when it has exceeded both this time and three times its predicted time. */
   readonly alarmMs: number;
-  /** Within this, a member that answers again must have caught up. */
+  /** A member that responds again must catch up within this time. */
   readonly recoverMs: number;
-  /** A member that refuses connections for so long is dead, not frozen. */
+  /** A member that refuses connections for this long is dead, not blocked. */
   readonly deadMs: number;
-  /** For a change of the leader. etcd gives up after an election timeout, at most 50 s. */
+  /** The timeout for a leadership transfer. etcd gives up after an election timeout, at most 50 s. */
   readonly leaderMs: number;
-  /** For a compaction on all members, plus a time that depends on their sizes. */
+  /** The base timeout for a compaction on all members. A time that depends on their sizes is added. */
   readonly compactMs: number;
   readonly patienceMs: number;
 }
@@ -53,12 +53,12 @@ export const PACE: Pace = {
 };
 
 /**
- * `stale`: the cluster has changed since the plan, so the step changed nothing. `elsewhere`: another process does the same
- * work, which is no reason to give up.
+ * `stale`: the cluster has changed since the plan was made, so the step changed nothing. `elsewhere`: another process
+ * is doing the same work, which is no reason to give up.
  */
 export type StepOutcome = ActionResult | { readonly stale: string; readonly elsewhere?: boolean };
 
-/** An unexpected result, which ends the round. */
+/** Creates the error for an unexpected result, which ends the round. */
 export function surprise(sentence: string, hint: string, cause?: unknown): WardenError {
   return new WardenError('surprise', sentence, { hint, cause });
 }
@@ -88,13 +88,13 @@ export async function pause(ms: number, signal: AbortSignal): Promise<void> {
   await sleep(ms, undefined, { signal }).catch(() => signal.throwIfAborted());
 }
 
-/** Pauses with progress messages, because the daemon takes a silent job for a stalled one. */
+/** Waits while reporting progress, because the daemon considers a job without progress stalled. */
 export async function settle(ms: number, what: string, setting: Pick<StepSetting, 'events' | 'signal' | 'pace'>): Promise<void> {
   const end = performance.now() + ms;
   for (;;) {
     const left = end - performance.now();
     if (left <= 0) return;
-    setting.events.progress({ step: 'settle', message: `${what}: ${Math.ceil(left / 1000)} s to go` });
+    setting.events.progress({ step: 'settle', message: `${what}: ${Math.ceil(left / 1000)} s left` });
     await pause(Math.min(left, setting.pace.tellMs), setting.signal);
   }
 }
