@@ -1,7 +1,7 @@
 /**
- * The work of `restore --check`. A cluster counts as restored if every recorded member answers, is the recorded
- * one, takes part in the quorum, and has exactly the data that was built. The check waits for late members, and
- * stops at a difference that waiting cannot change.
+ * Implements `restore --check`. A cluster counts as restored if every member in the restore record responds with its
+ * recorded ID, takes part in the quorum, and has exactly the data that was restored. The check waits for late members,
+ * and stops at the first difference that waiting cannot resolve.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../../errors.ts';
@@ -22,13 +22,13 @@ export type { RestoredCheck, RestoredMember } from './types.ts';
 
 export interface CheckOptions {
   readonly record: RestoreRecord;
-  /** With endpoints of all members, or of some that advertise the others. */
+  /** Has the endpoints of all members, or of some members that advertise the rest. */
   readonly access: ClusterAccess;
   readonly signal: AbortSignal;
   readonly progress: RestoreContext['progress'];
-  /** How long to wait for late members, ms. Default: a minute. */
+  /** How long to wait for late members. Defaults to one minute. */
   readonly timeoutMs?: number;
-  /** For the hash of one member, ms. Default: long enough for data on a slow disk. */
+  /** The HashKV timeout for each member. The default allows for a slow disk. */
   readonly hashTimeoutMs?: number;
 }
 
@@ -36,7 +36,7 @@ const PATIENCE_MS = 60_000;
 const POLL_MS = 500;
 
 /**
- * @throws WardenError an error that waiting cannot change: `login-failed`, `permission-denied` (HashKV needs the root
+ * @throws WardenError an error that waiting cannot resolve: `login-failed`, `permission-denied` (HashKV needs the root
  *   role), `config-invalid`, `cluster-ids-disagree`, `separate-clusters`, `interrupted`
  */
 export async function checkRestored(options: CheckOptions): Promise<RestoredCheck> {
@@ -50,7 +50,7 @@ export async function checkRestored(options: CheckOptions): Promise<RestoredChec
     if (different.length > 0) return finished('differs', different, facts);
     if (late.length === 0) return await checkHashes(options, facts);
     if (performance.now() >= until) return finished('waiting', late, facts);
-    progress({ step: 'members', message: `${present.size} of ${record.members.length} members answer; waiting: ${late[0]}` });
+    progress({ step: 'members', message: `${present.size} of ${record.members.length} members respond; waiting: ${late[0]}` });
     await sleep(POLL_MS, undefined, { signal });
   }
 }
@@ -62,7 +62,7 @@ interface Facts {
   readonly hashed: readonly (HashedMember & Partial<Pick<ComparedMember, 'verdict'>>)[];
 }
 
-/** Asks the leader last: while it computes its hash, no lease is renewed. */
+/** Hashes the leader last, because no lease is renewed while the leader computes its hash. */
 async function checkHashes(options: CheckOptions, facts: Facts): Promise<RestoredCheck> {
   const { record, access, hashTimeoutMs: timeoutMs } = options;
   const ask = ({ status }: Seen, revision: bigint) =>
@@ -73,7 +73,7 @@ async function checkHashes(options: CheckOptions, facts: Facts): Promise<Restore
     for (const [id, seen] of [...facts.comparison.present].toSorted((a, b) => leads(a) - leads(b))) {
       const member = await compareHash(record, nameOf(record, id), seen, ask);
       hashed.push(member);
-      // All members compact the same revision.
+      // Compaction applies to all members, so the rest cannot be compared with the record either.
       if (member.verdict === 'past') break;
     }
   } catch (error) {
@@ -81,7 +81,7 @@ async function checkHashes(options: CheckOptions, facts: Facts): Promise<Restore
     if (options.signal.aborted || code === 'permission-denied') throw error;
     const { message } = asError(error);
     return code === 'revision-future'
-      ? finished('inconclusive', [`the revisions of the members cannot be compared: ${message}`], { ...facts, hashed })
+      ? finished('inconclusive', [`the members' revisions cannot be compared: ${message}`], { ...facts, hashed })
       : finished('waiting', [message], { ...facts, hashed });
   }
   const differing = hashed.filter(({ verdict }) => verdict === 'different');
@@ -90,7 +90,7 @@ async function checkHashes(options: CheckOptions, facts: Facts): Promise<Restore
   return past === undefined ? finished('restored', [], { ...facts, hashed }) : compareWithEachOther(past, options, facts);
 }
 
-/** Some releases hash wrongly. Then a difference proves nothing. */
+/** Some etcd releases compute incorrect hashes. On those releases a mismatch proves nothing. */
 function judgeDifferences(differing: readonly ComparedMember[], facts: Facts): RestoredCheck {
   const reasons = differing.flatMap(({ reason }) => reason ?? []);
   const versions = differing.map(({ id }) => facts.comparison.present.get(hex(id))?.status.version ?? '');
@@ -98,7 +98,7 @@ function judgeDifferences(differing: readonly ComparedMember[], facts: Facts): R
   return excuse === undefined ? finished('differs', reasons, facts) : finished('inconclusive', [...reasons, `but ${excuse}`], facts);
 }
 
-/** @param past why the members cannot be compared with the record any more */
+/** @param past why the members can no longer be compared with the restore record */
 async function compareWithEachOther(past: string, options: CheckOptions, facts: Facts): Promise<RestoredCheck> {
   const { record, access, signal, hashTimeoutMs: timeoutMs } = options;
   const [first] = facts.comparison.present.values();
@@ -106,17 +106,17 @@ async function compareWithEachOther(past: string, options: CheckOptions, facts: 
   if (since !== undefined && since.keyCount !== record.keyCount)
     return finished(
       'differs',
-      [`there are ${since.keyCount} keys at revision ${record.revision}, ${record.keyCount} were restored`],
+      [`there are ${since.keyCount} keys at revision ${record.revision}, but ${record.keyCount} were restored`],
       facts,
     );
   const { verdict, message, members } = await compareHashes(facts.look, { access, context: options, timeoutMs });
   const compared = { ...facts, hashed: members };
   if (since !== undefined && (verdict === 'agree' || members.length === 1)) {
-    const why = `only ${since.expired} keys have changed since, because their leases ended. This release of etcd no longer hashes the restored revision then, so the number of keys was compared`;
+    const why = `only ${since.expired} keys have changed since the restore, because their leases expired. After such a change this etcd release cannot hash the restored revision, so the key count was compared instead`;
     return finished('restored', [members.length === 1 ? why : `${why}; ${message}`], compared);
   }
   const outcome = { agree: 'agreed', differ: 'differs', unclear: onlyMoved(members) ? 'inconclusive' : 'waiting' } as const;
-  const why = `clients have written since, so the members were only compared with each other: ${past}`;
+  const why = `clients have written since the restore, so the members were only compared with each other: ${past}`;
   return finished(outcome[verdict], [why, message], compared);
 }
 

@@ -1,7 +1,7 @@
 /**
- * Tells keys that expired from keys that clients wrote. After a restore, the time of each lease starts again, and
- * Kubernetes has leases of a few seconds. When one ends, the revision rises. Then etcd before 3.4.27 and 3.5.10 no
- * longer hashes the restored revision if that is compacted.
+ * Distinguishes lease expirations from client writes. A restore restarts the TTL of every lease, and Kubernetes has
+ * leases of a few seconds. Each expiration increases the revision. After that, etcd before 3.4.27 and 3.5.10 can no
+ * longer hash the restored revision if it is compacted.
  */
 import { LiveRange } from '../../etcd/live-range.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
@@ -12,16 +12,16 @@ import type { Seen } from './look.ts';
 
 const WITHIN_MS = 15_000;
 const ASK_EVERY_MS = 5_000;
-/** Events of Kubernetes last an hour, so that fewer keys expire during a check. */
+/** Kubernetes events live for an hour, so fewer keys than this expire during a check. */
 const MOST_KEYS = 1000;
 
 export interface Expirations {
   readonly expired: number;
-  /** Keys at the restored revision. */
+  /** The number of keys at the restored revision. */
   readonly keyCount: number;
 }
 
-/** @returns undefined if a client has written since the restore, or if that is unknown */
+/** @returns undefined if a client has written since the restore, or if that cannot be determined */
 export async function onlyExpired(
   { revision }: RestoreRecord,
   { status }: Seen,
@@ -45,7 +45,7 @@ export async function onlyExpired(
   }
 }
 
-/** Undefined if a key was written, or if the changes are compacted. */
+/** @returns undefined if a key was written, or if the history is compacted */
 async function deletedKeys(
   from: bigint,
   { endpoint, revision }: Seen['status'],
@@ -63,7 +63,7 @@ async function deletedKeys(
       let last = 0n;
       for (const { deleted, record } of events) {
         const { key, modRevision } = parseKeyValue(record);
-        // The answer is valid only until this function returns.
+        // The response buffer is valid only until this function returns.
         keys.push(Buffer.from(key));
         isOther ||= !deleted;
         last = modRevision;

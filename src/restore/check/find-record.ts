@@ -1,4 +1,4 @@
-/** Finds the restore that made a cluster: the newest record whose cluster id members answer with. */
+/** Finds the restore that created a cluster: the newest restore record whose cluster ID the members report. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -11,18 +11,18 @@ import { throwLasting } from './look.ts';
 const POLL_MS = 500;
 
 export interface RecordSearch {
-  /** In any order. Each member of a restore may have left one. */
+  /** The records may be in any order. A restore can leave one on each member. */
   readonly records: readonly RestoreRecord[];
   readonly access: ClusterAccess;
   readonly signal: AbortSignal;
   readonly progress: RestoreContext['progress'];
-  /** How long to wait for the first member that answers, ms. */
+  /** How long to wait for the first member to respond. */
   readonly timeoutMs: number;
 }
 
 /**
- * @throws WardenError `verification-failed` if no record names the cluster that answers, `unreachable` if no
- *   member answers in time, and errors that waiting cannot change, such as `login-failed`
+ * @throws WardenError `verification-failed` if no record matches the responding cluster, `unreachable` if no member
+ *   responds in time, and errors that waiting cannot resolve, such as `login-failed`
  */
 export async function recordOfCluster({ records, access, signal, progress, timeoutMs }: RecordSearch): Promise<RestoreRecord> {
   const newestFirst = records.toSorted((a, b) => Date.parse(b.time) - Date.parse(a.time));
@@ -39,14 +39,16 @@ export async function recordOfCluster({ records, access, signal, progress, timeo
     if (!(view instanceof Error) && newest !== undefined)
       throw new WardenError(
         'verification-failed',
-        `the endpoints answer with cluster id ${hex(view.clusterId)}, which no known restore made; the newest, of ${newest.time}, made ${newest.clusterId}`,
-        { hint: 'an etcd that ran before may still run there, or another attempt of the restore; or name the right record with --record' },
+        `the endpoints report cluster ID ${hex(view.clusterId)}, which no known restore created; the newest restore (${newest.time}) created ${newest.clusterId}`,
+        {
+          hint: 'the old etcd, or etcd from a different restore attempt, may still be running there. Otherwise, specify the correct restore record with --record',
+        },
       );
     const failure = asError(view);
     throwLasting(failure, signal);
     if (performance.now() >= until)
-      throw new WardenError('unreachable', `no member answered in time: ${failure.message}`, { cause: failure });
-    progress({ step: 'members', message: `no member answers yet: ${failure.message}` });
+      throw new WardenError('unreachable', `no member responded in time: ${failure.message}`, { cause: failure });
+    progress({ step: 'members', message: `no member has responded yet: ${failure.message}` });
     await sleep(POLL_MS, undefined, { signal });
   }
 }

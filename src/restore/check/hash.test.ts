@@ -23,13 +23,13 @@ function answer(changes: Partial<MemberHash> = {}, index = 0): MemberHash {
   };
 }
 
-/** Answers by the revision that is asked for, and remembers what was asked. */
+/** Fakes a member that responds by requested revision, and records the requests. */
 function member(answers: Readonly<Record<string, MemberHash | WardenError>>): { readonly ask: AskMember; readonly asked: bigint[] } {
   const asked: bigint[] = [];
   const ask: AskMember = async (_seen, revision) => {
     asked.push(revision);
     const found = answers[String(revision)];
-    if (found === undefined) throw new Error(`nobody expected revision ${revision}`);
+    if (found === undefined) throw new Error(`unexpected request for revision ${revision}`);
     if (found instanceof WardenError) throw found;
     return found;
   };
@@ -38,8 +38,8 @@ function member(answers: Readonly<Record<string, MemberHash | WardenError>>): { 
 
 const compacted = new WardenError('revision-compacted', 'the revision is compacted');
 
-describe('the hash of one member compared with the record', () => {
-  test('as long as nobody wrote, its newest revision is asked for, never one by number', async () => {
+describe("comparing a member's hash with the restore record", () => {
+  test('requests revision 0, never an explicit revision, as long as nothing was written', async () => {
     for (const [each, compactRevision] of [
       [record, 40n],
       [raised, 100n],
@@ -52,45 +52,45 @@ describe('the hash of one member compared with the record', () => {
     }
   });
 
-  test('when somebody wrote, the recorded revision is asked for', async () => {
+  test('requests the recorded revision after a client has written', async () => {
     const { ask, asked } = member({ '100': answer({ currentRevision: 120n, hashRevision: 100n }) });
     expect(await compareHash(record, name, soundMember(record, 0, { revision: 120n }), ask)).toMatchObject({ verdict: 'recorded' });
     expect(asked).toEqual([100n]);
   });
 
-  test('a write between look and hash is noticed, and the recorded revision asked for', async () => {
+  test('detects a write between the probe and the hash, and requests the recorded revision', async () => {
     const { ask, asked } = member({ '0': answer({ currentRevision: 101n, hash: 99 }), '100': answer({ currentRevision: 101n }) });
     expect(await compareHash(record, name, soundMember(record, 0), ask)).toMatchObject({ verdict: 'recorded' });
     expect(asked).toEqual([0n, 100n]);
   });
 
-  test('another hash at the same revisions is different, with both numbers', async () => {
+  test('reports a different hash at the same revisions, with both values', async () => {
     const { ask } = member({ '0': answer({ hash: 8 }) });
     expect(await compareHash(record, name, soundMember(record, 0), ask)).toMatchObject({
       verdict: 'different',
-      reason: 'm2 has the hash 8 at revision 100, 7 was restored',
+      reason: 'm2 has hash 8 at revision 100, but the restored hash is 7',
     });
   });
 
-  test('a lower compact revision than was restored is different when it is the newest, and proves nothing when it may be remembered', async () => {
+  test('treats a lower compact revision as a difference for the current hash, but not for a hash that may be cached', async () => {
     const lower = answer({ compactRevision: 30n });
     expect(await compareHash(record, name, soundMember(record, 0), member({ '0': lower }).ask)).toMatchObject({ verdict: 'different' });
     const later = soundMember(record, 0, { revision: 120n });
     expect(await compareHash(record, name, later, member({ '100': lower }).ask)).toMatchObject({
       verdict: 'past',
-      reason: 'm2 only remembers a hash from before its compaction, for compact revision 30',
+      reason: 'm2 returned a hash cached before its last compaction, for compact revision 30',
     });
   });
 
-  test('once clients have compacted, there is nothing left to compare', async () => {
+  test('has nothing to compare once clients have compacted', async () => {
     const { ask } = member({ '0': answer({ compactRevision: 60n }) });
     expect(await compareHash(record, name, soundMember(record, 0), ask)).toMatchObject({
       verdict: 'past',
-      reason: 'm2 is compacted to 60, 40 was restored',
+      reason: 'm2 has compact revision 60, but the restored compact revision is 40',
     });
     expect(await compareHash(record, name, soundMember(record, 0, { revision: 120n }), member({ '100': compacted }).ask)).toMatchObject({
       verdict: 'past',
-      reason: 'm2 has compacted revision 100, which was restored',
+      reason: 'm2 has compacted the restored revision 100',
     });
   });
 });

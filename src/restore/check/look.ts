@@ -1,4 +1,4 @@
-/** Asks a restored cluster for everything except hashes, so no member is held up. */
+/** Probes a restored cluster for everything except hashes, so the probe blocks writes on no member. */
 import { asError, type ErrorDetails, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { lookAtCluster } from '../../etcd/look.ts';
@@ -7,22 +7,22 @@ import { SEPARATE_HINT } from '../../etcd/one-etcd.ts';
 import type { ClusterAccess, ClusterView, ListedMember, MemberStatus } from '../../etcd/types.ts';
 import { absentOf } from '../../etcd/view.ts';
 
-/** A member that answers. */
+/** A member that responded to the probe. */
 export interface Seen {
   readonly status: MemberStatus;
-  /** The member list as this member has it. */
+  /** The member list as this member reports it. */
   readonly listed: readonly ListedMember[] | undefined;
-  /** Why a linearizable read or the list failed. The next look asks again. */
+  /** Errors from the linearizable read or the member list request. The next probe retries both. */
   readonly failures: readonly string[];
 }
 
 export interface Look extends Pick<ClusterView, 'members' | 'leader' | 'strays' | 'notes'> {
   readonly seen: readonly Seen[];
-  /** Why members or endpoints did not answer. */
+  /** Why members or endpoints did not respond. */
   readonly silent: readonly string[];
 }
 
-/** Errors of the settings or of the endpoints: another look would find them again. */
+/** Errors in the configuration or the endpoints, which a retry would not resolve. */
 const LASTING: ReadonlySet<string> = new Set([
   'permission-denied',
   'login-failed',
@@ -31,7 +31,7 @@ const LASTING: ReadonlySet<string> = new Set([
   'cluster-ids-disagree',
 ]);
 
-/** @throws WardenError an error that another look would find again, or `interrupted` */
+/** @throws WardenError an error that a retry would not resolve, or `interrupted` */
 export async function lookAtRestored(access: ClusterAccess, clusterId: bigint, signal: AbortSignal): Promise<Look> {
   let view: ClusterView;
   try {
@@ -44,7 +44,7 @@ export async function lookAtRestored(access: ClusterAccess, clusterId: bigint, s
   if (separate !== undefined)
     throw new WardenError(
       'separate-clusters',
-      `${separate.endpoint}, which ${separate.advertisedBy} advertises, leads to another etcd, although both have the cluster id ${hex(clusterId)}`,
+      `${separate.endpoint}, which ${separate.advertisedBy} advertises, belongs to a different etcd cluster, although both have cluster ID ${hex(clusterId)}`,
       { hint: SEPARATE_HINT },
     );
   const seen = view.members.map(({ status, error }) => (status === undefined ? [] : [memberList(access, status, error, signal)]));
@@ -72,11 +72,11 @@ async function memberList(
   }
 }
 
-/** Returns if another look may succeed. */
+/** Rethrows an error that a retry would not resolve. Returns if another probe may succeed. */
 export function throwLasting(thrown: unknown, signal: AbortSignal): void {
   if (signal.aborted) throw thrown;
   if (thrown instanceof WardenError && LASTING.has(thrown.code)) {
-    const hint = thrown.hint ?? 'users and passwords are those that the cluster had at the time of the backup';
+    const hint = thrown.hint ?? 'a restored cluster has the users and passwords from the time of the backup';
     throw new WardenError(thrown.code, thrown.message, { hint, cause: thrown });
   }
 }

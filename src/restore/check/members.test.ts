@@ -15,7 +15,7 @@ const STRAY: Stray = {
   removed: false,
 };
 
-/** The sound look, with one member changed. */
+/** Returns the probe of a healthy cluster, with one member changed. */
 function lookWith(index: number, change: (seen: Seen) => Seen): Look {
   const look = soundLook(record);
   return { ...look, seen: look.seen.map((seen, at) => (at === index ? change(seen) : seen)) };
@@ -25,37 +25,37 @@ function listedAs(change: (list: ListedMember[]) => readonly ListedMember[]): Lo
   return lookWith(1, (seen) => ({ ...seen, listed: change(soundList(record)) }));
 }
 
-describe('members of a restored cluster compared with the record', () => {
-  test('as recorded: nothing is different and nobody is late', () => {
+describe('comparing the members of a restored cluster with the restore record', () => {
+  test('finds no difference and no late member if the cluster matches the record', () => {
     expect(compareMembers(record, soundLook(record))).toMatchObject({ different: [], late: [] });
     expect([...compareMembers(record, soundLook(record)).present.keys()]).toEqual(record.members.map(({ id }) => id));
   });
 
-  test('the order in which etcd lists peer URLs does not count', () => {
+  test('ignores the order in which etcd lists peer URLs', () => {
     const look = listedAs((list) => list.map((member) => ({ ...member, peerUrls: member.peerUrls.toReversed() })));
     expect(compareMembers(record, look).different).toEqual([]);
   });
 
-  test('another name or peer URL is a remark, because the data decides', () => {
+  test('only notes a changed name or peer URL, because neither affects the data', () => {
     const look = listedAs((list) => [{ ...list[0]!, name: 'other', peerUrls: ['https://h:1'] }, ...list.slice(1)]);
     expect(compareMembers(record, look)).toMatchObject({
       different: [],
       late: [],
       renamed: [
-        expect.stringMatching(/^m2 now has the name other, from the --name of its etcd/),
-        'the peer URLs of m2 are now https://h:1; the restore gave it https://10.0.0.2:2380',
+        expect.stringMatching(/^m2 is now named other by its etcd --name flag/),
+        'the peer URLs of m2 are now https://h:1; the restore set them to https://10.0.0.2:2380',
       ],
     });
   });
 
   test.each<[string, Look, RegExp]>([
     [
-      'another cluster answers at an address',
+      'a different cluster at an endpoint',
       { ...soundLook(record), strays: [{ ...STRAY, clusterId: 0xabcn }] },
       /^https:\/\/10.0.0.2:2379 belongs to cluster abc, not to b0c4e1f2a3d4c5b6/,
     ],
     [
-      'a member that is not in the list answers',
+      'a responding member that is not in the member list',
       { ...soundLook(record), strays: [{ ...STRAY, memberId: 7n, removed: true }] },
       /is member 7, which is not in the member list/,
     ],
@@ -63,70 +63,70 @@ describe('members of a restored cluster compared with the record', () => {
     [
       'an alarm',
       { ...soundLook(record), seen: [soundMember(record, 0, { alarms: [{ type: 'NOSPACE', memberId: 0x1fn }] })] },
-      /NOSPACE is armed for member m2/,
+      /the NOSPACE alarm is active for member m2/,
     ],
     [
-      'an alarm of nobody',
+      'an alarm without a member ID',
       { ...soundLook(record), seen: [soundMember(record, 0, { alarms: [{ type: 'CORRUPT', memberId: 0n }] })] },
-      /^CORRUPT is armed$/,
+      /^the CORRUPT alarm is active$/,
     ],
     [
       'an older revision',
       { ...soundLook(record), seen: [soundMember(record, 2, { revision: 41n })] },
-      /m3 is at revision 41, below 1000000041/,
+      /m3 is at revision 41, below the restored revision 1000000041/,
     ],
     [
-      'a further member in the list',
+      'an extra member in the member list',
       listedAs((list) => [...list, { ...list[0]!, id: 9n, name: 'm9' }]),
-      /m1 lists a member m9 that the record does not have/,
+      /m1 lists member m9, which is not in the restore record/,
     ],
-    ['one that is not listed', listedAs((list) => list.slice(1)), /m1 does not list m2/],
-    ['listed as a learner', listedAs((list) => [{ ...list[0]!, learner: true }, ...list.slice(1)]), /m2 is listed as a learner/],
-  ])('%s: different at once', (_what, look, sentence) => {
+    ['a member missing from the member list', listedAs((list) => list.slice(1)), /m1 does not list m2/],
+    ['a member listed as a learner', listedAs((list) => [{ ...list[0]!, learner: true }, ...list.slice(1)]), /m2 is listed as a learner/],
+  ])('immediately reports %s as a difference', (_what, look, sentence) => {
     expect(compareMembers(record, look).different).toEqual([expect.stringMatching(sentence)]);
   });
 
   test.each<[string, Look, RegExp]>([
     [
-      'a member that does not answer, with the reason',
+      'a member does not respond, and reports why',
       {
         ...soundLook(record),
         seen: soundLook(record).seen.slice(0, 2),
         silent: ['connection refused'],
       },
-      /^m3 \(ffffffffffffffff\) did not answer: connection refused$/,
+      /^m3 \(ffffffffffffffff\) did not respond: connection refused$/,
     ],
     [
-      'a member to which no address leads',
+      'no endpoint reaches a member',
       { ...soundLook(record), seen: soundLook(record).seen.slice(1) },
-      /m2 \(1f\) did not answer: none of the addresses leads there/,
+      /m2 \(1f\) did not respond: not reachable through any of the endpoints/,
     ],
-    ['no leader', lookWith(2, (seen) => ({ ...seen, status: { ...seen.status, leader: 0n } })), /^m3 knows no leader$/],
+    ['a member has no leader', lookWith(2, (seen) => ({ ...seen, status: { ...seen.status, leader: 0n } })), /^m3 has no leader$/],
     [
-      'two leaders',
+      'the members report two leaders',
       lookWith(2, (seen) => ({ ...seen, status: { ...seen.status, leader: 0x8e9e05c52164694dn } })),
-      /the members name 2 leaders/,
+      /the members report 2 different leaders/,
     ],
-    ['a read that fails', lookWith(2, (seen) => ({ ...seen, failures: ['etcdserver: no leader'] })), /^m3: etcdserver: no leader$/],
+    ['a read fails', lookWith(2, (seen) => ({ ...seen, failures: ['etcdserver: no leader'] })), /^m3: etcdserver: no leader$/],
     [
-      'client URLs that are not published',
+      'client URLs are not published yet',
       listedAs((list) => [{ ...list[0]!, clientUrls: [] }, ...list.slice(1)]),
-      /m2 has not told m1 its client URLs yet/,
+      /m2 has not published its client URLs to m1 yet/,
     ],
-  ])('%s: waited for', (_what, look, sentence) => {
+  ])('waits if %s', (_what, look, sentence) => {
     const { different, late } = compareMembers(record, look);
     expect(different).toEqual([]);
     expect(late).toEqual([expect.stringMatching(sentence)]);
   });
 
-  test('a leader that nobody knows is not followed in silence', () => {
+  test('reports a leader that is not in the restore record', () => {
     const look = { ...soundLook(record), seen: record.members.map((_, index) => soundMember(record, index, { leader: 7n })) };
-    expect(compareMembers(record, look).late).toContain('m1 follows 7, which the record does not have');
+    expect(compareMembers(record, look).late).toContain('m1 follows leader 7, which is not in the restore record');
   });
 
-  test('what all members tell alike is said once', () => {
+  test('lists a difference once if all members report it', () => {
     const alarms = [{ type: 'NOSPACE', memberId: 0x1fn }] as const;
     const look = { ...soundLook(record), seen: record.members.map((_, index) => soundMember(record, index, { alarms })) };
-    expect(compareMembers(record, look).different).toEqual(['NOSPACE is armed for member m2']);
+    expect(compareMembers(record, look).different).toEqual(['the NOSPACE alarm is active for member m2']);
   });
 });

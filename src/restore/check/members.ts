@@ -1,17 +1,17 @@
-/** Compares the members with the record. Pure. */
+/** Compares the members with the restore record. This module is pure. */
 import { hex } from '../../etcd/ids.ts';
 import type { ListedMember } from '../../etcd/types.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import type { Look, Seen } from './look.ts';
 
 export interface Comparison {
-  /** Differences that waiting cannot change. */
+  /** Differences that waiting cannot resolve. */
   readonly different: readonly string[];
-  /** These may end by themselves, such as the start of a member or an election. */
+  /** Transient conditions, such as a member that is still starting or a leader election. */
   readonly late: readonly string[];
-  /** Names and peer URLs that were changed since the restore. They do not concern the data. */
+  /** Names and peer URLs that have changed since the restore. They do not affect the data. */
   readonly renamed: readonly string[];
-  /** Members of the record that answer, by id in hex. */
+  /** The recorded members that responded, by hexadecimal ID. */
   readonly present: ReadonlyMap<string, Seen>;
 }
 
@@ -23,7 +23,7 @@ export function compareMembers(record: RestoreRecord, look: Look): Comparison {
   for (const each of look.seen) {
     const id = hex(each.status.memberId);
     const member = record.members.find((one) => one.id === id);
-    if (member === undefined) different.push(`${each.status.endpoint} is member ${id}, which the record does not have`);
+    if (member === undefined) different.push(`${each.status.endpoint} is member ${id}, which is not in the restore record`);
     else {
       present.set(id, each);
       different.push(...wrongAt(record, member.name, each));
@@ -35,25 +35,25 @@ export function compareMembers(record: RestoreRecord, look: Look): Comparison {
     different.push(
       removed
         ? `${endpoint} is member ${hex(memberId)}, which is not in the member list`
-        : `${endpoint} belongs to cluster ${hex(clusterId)}, not to ${record.clusterId}, which this restore made`,
+        : `${endpoint} belongs to cluster ${hex(clusterId)}, not to ${record.clusterId}, which this restore created`,
     );
   const missing = record.members.filter(({ id }) => !present.has(id));
   if (missing.length > 0) {
-    const why = look.silent.length === 0 ? 'none of the addresses leads there' : [...new Set(look.silent)].join('; ');
-    late.push(`${missing.map(({ name, id }) => `${name} (${id})`).join(', ')} did not answer: ${why}`);
+    const why = look.silent.length === 0 ? 'not reachable through any of the endpoints' : [...new Set(look.silent)].join('; ');
+    late.push(`${missing.map(({ name, id }) => `${name} (${id})`).join(', ')} did not respond: ${why}`);
   }
   const leaders = new Set([...present.values()].map(({ status }) => status.leader).filter((leader) => leader !== 0n));
-  if (leaders.size > 1) late.push(`the members name ${leaders.size} leaders`);
+  if (leaders.size > 1) late.push(`the members report ${leaders.size} different leaders`);
   return { different: [...new Set(different)], late, renamed: [...new Set(renamed)], present };
 }
 
 function wrongAt(record: RestoreRecord, name: string, { status, listed }: Seen): string[] {
   const wrong: string[] = [];
-  if (status.role === 'learner') wrong.push(`${name} is a learner; a restore makes voters only`);
+  if (status.role === 'learner') wrong.push(`${name} is a learner, but a restore creates only voters`);
   for (const { type, memberId } of status.alarms)
-    wrong.push(`${type} is armed${memberId === 0n ? '' : ` for member ${nameOf(record, hex(memberId))}`}`);
+    wrong.push(`the ${type} alarm is active${memberId === 0n ? '' : ` for member ${nameOf(record, hex(memberId))}`}`);
   if (status.revision < BigInt(record.revision))
-    wrong.push(`${name} is at revision ${status.revision}, below ${record.revision}, which was restored`);
+    wrong.push(`${name} is at revision ${status.revision}, below the restored revision ${record.revision}`);
   return listed === undefined ? wrong : [...wrong, ...wrongInList(record, name, listed)];
 }
 
@@ -62,14 +62,14 @@ function wrongInList(record: RestoreRecord, teller: string, listed: readonly Lis
   for (const member of listed) {
     const id = hex(member.id);
     const recorded = record.members.find((one) => one.id === id);
-    if (recorded === undefined) wrong.push(`${teller} lists a member ${member.name || id} that the record does not have`);
+    if (recorded === undefined) wrong.push(`${teller} lists member ${member.name || id}, which is not in the restore record`);
     else if (member.learner) wrong.push(`${recorded.name} is listed as a learner`);
   }
   const lost = record.members.filter(({ id }) => !listed.some((member) => hex(member.id) === id));
   return [...wrong, ...lost.map(({ name }) => `${teller} does not list ${name}`)];
 }
 
-/** At each start, etcd takes its name from `--name`. `etcdctl member update` changes the peer URLs. */
+/** etcd takes its name from `--name` on every start, and `etcdctl member update` changes the peer URLs. */
 function renamedIn(record: RestoreRecord, listed: readonly ListedMember[]): string[] {
   return listed.flatMap((member) => {
     const recorded = record.members.find(({ id }) => id === hex(member.id));
@@ -79,22 +79,22 @@ function renamedIn(record: RestoreRecord, listed: readonly ListedMember[]): stri
       // A name is empty until the member has been started.
       member.name === name || member.name === ''
         ? []
-        : `${name} now has the name ${member.name}, from the --name of its etcd; its data is what was restored for ${name}`,
+        : `${name} is now named ${member.name} by its etcd --name flag; it has the data that was restored for ${name}`,
       sameUrls(member.peerUrls, peerUrls)
         ? []
-        : `the peer URLs of ${name} are now ${member.peerUrls.join(', ')}; the restore gave it ${peerUrls.join(', ')}`,
+        : `the peer URLs of ${name} are now ${member.peerUrls.join(', ')}; the restore set them to ${peerUrls.join(', ')}`,
     ].flat();
   });
 }
 
 function lateAt(record: RestoreRecord, name: string, { status, listed, failures }: Seen): string[] {
   const late = failures.map((failure) => `${name}: ${failure}`);
-  if (status.leader === 0n) late.push(`${name} knows no leader`);
+  if (status.leader === 0n) late.push(`${name} has no leader`);
   else if (!record.members.some(({ id }) => id === hex(status.leader)))
-    late.push(`${name} follows ${hex(status.leader)}, which the record does not have`);
-  // A member publishes its client URLs when it serves clients.
+    late.push(`${name} follows leader ${hex(status.leader)}, which is not in the restore record`);
+  // A member publishes its client URLs once it is ready to serve clients.
   const unpublished = (listed ?? []).filter((member) => member.clientUrls.length === 0 || member.name === '');
-  late.push(...unpublished.map((member) => `${nameOf(record, hex(member.id))} has not told ${name} its client URLs yet`));
+  late.push(...unpublished.map((member) => `${nameOf(record, hex(member.id))} has not published its client URLs to ${name} yet`));
   return late;
 }
 

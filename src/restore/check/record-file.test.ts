@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { removeFolder, temporaryFolder } from '../../../test/support/watchdog.ts';
 import { recordFileAt } from './record-file.ts';
 
-test('the record of a data directory is found behind its link, and in it', async () => {
+test('finds the restore record behind a symlink and inside the data directory', async () => {
   const folder = temporaryFolder('record-file');
   const at = (...names: string[]): string => join(folder, ...names);
   mkdirSync(at('disk/data'), { recursive: true });

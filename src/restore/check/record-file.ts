@@ -1,13 +1,13 @@
-/** Finds the record that a restore wrote for a data directory. */
+/** Finds the restore record of a data directory. */
 import { realpath, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { RECORD } from '../directory/place.ts';
 
 /**
- * A restore resolves links, and writes into the directory if the folder around it is read-only. People and plans know only the name of
- * the directory.
- * @param path `NAME.restore.json` beside the data directory
- * @returns where the record is; the same path if there is none
+ * A restore resolves symlinks, and writes the record inside the data directory if the parent directory is read-only.
+ * Operators and plans know only the name of the data directory.
+ * @param path `NAME.restore.json` next to the data directory
+ * @returns the path of the record, or `path` if there is no record
  */
 export async function recordFileAt(path: string): Promise<string> {
   if (!path.endsWith(RECORD)) return path;

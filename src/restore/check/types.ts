@@ -1,38 +1,38 @@
 /** Results of `restore --check`. */
 
 /**
- * `restored`: every recorded member answers, and has what was recorded.
- * `agreed`: clients have compacted the restored revision since, so the members were only compared with each other.
- * `waiting`: some members had not answered when the time was over.
- * `differs`: something is not as recorded.
+ * `restored`: every recorded member responds and has the recorded data.
+ * `agreed`: clients have since compacted the restored revision, so the members were only compared with each other.
+ * `waiting`: some members had not responded when the timeout expired.
+ * `differs`: something does not match the restore record.
  * `inconclusive`: the data could not be compared.
  */
 export type RestoredOutcome = 'restored' | 'agreed' | 'waiting' | 'differs' | 'inconclusive';
 
-/** A member of the record. Undefined fields are unknown. */
+/** A member in the restore record. Undefined fields are unknown. */
 export interface RestoredMember {
-  /** Hex. */
+  /** The member ID in hexadecimal. */
   readonly id: string;
   readonly name: string;
-  /** Where it answered. */
+  /** The endpoint at which the member responded. */
   readonly endpoint: string | undefined;
   readonly version: string | undefined;
-  /** Decimal, from its newest answer. */
+  /** The decimal revision from the member's latest response. */
   readonly revision: string | undefined;
   readonly compactRevision: string | undefined;
   readonly hash: number | undefined;
-  /** Whether its hash is the recorded one; undefined if the two cannot be compared. */
+  /** Whether the hash matches the restore record. Undefined if the two cannot be compared. */
   readonly asRecorded: boolean | undefined;
-  /** Ms of its hash. The member applied no writes meanwhile. */
+  /** How long HashKV took. The member applied no writes during that time. */
   readonly tookMs: number | undefined;
 }
 
 export interface RestoredCheck {
   readonly outcome: RestoredOutcome;
-  /** In the order of the record. */
+  /** The members, in the order of the restore record. */
   readonly members: readonly RestoredMember[];
   /** Sentences that explain the outcome. */
   readonly reasons: readonly string[];
-  /** Changed names and peer URLs, and ignored addresses. */
+  /** Notes about changed names and peer URLs, and about ignored addresses. */
   readonly notes: readonly string[];
 }

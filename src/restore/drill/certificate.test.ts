@@ -7,7 +7,7 @@ import { drillCertificate } from './certificate.ts';
 
 const NOW = new Date('2026-11-22T12:00:00.000Z');
 
-test('it signs itself, for loopback, for longer than any drill, and for the user root', () => {
+test('the certificate is self-signed for loopback and the user root, and outlasts any drill', () => {
   const { certificate, key } = drillCertificate(NOW);
   const parsed = new X509Certificate(certificate);
   expect(parsed.subject).toBe('CN=root');
@@ -19,13 +19,13 @@ test('it signs itself, for loopback, for longer than any drill, and for the user
   expect(parsed.validFromDate.toISOString()).toBe('2026-11-21T12:00:00.000Z');
   expect(parsed.validToDate.toISOString()).toBe('2027-01-21T12:00:00.000Z');
   expect(key).toContain('PRIVATE KEY');
-  // After 2049 dates are written in another way.
+  // Dates after 2049 use a different encoding.
   expect(new X509Certificate(drillCertificate(new Date('2049-12-31T00:00:00Z')).certificate).validToDate.toISOString()).toBe(
     '2050-03-01T00:00:00.000Z',
   );
 });
 
-test('no two are alike, and one does not let in who holds another', async () => {
+test('each certificate is unique, and a server rejects a client with a different one', async () => {
   const [own, other] = [drillCertificate(new Date()), drillCertificate(new Date())];
   expect(new X509Certificate(own.certificate).serialNumber).not.toBe(new X509Certificate(other.certificate).serialNumber);
   const server = createServer({ key: own.key, cert: own.certificate, ca: own.certificate, requestCert: true, rejectUnauthorized: true });

@@ -1,14 +1,14 @@
 /**
- * Makes a self-signed certificate for one drill. The scratch etcd has all data of the cluster, and every user of the
- * machine can reach loopback. So it answers only clients with this certificate.
+ * Creates a self-signed certificate for one drill. The scratch etcd holds all of the cluster's data, and every user on
+ * the host can reach loopback, so it accepts only clients with this certificate.
  *
- * The common name is `root`: with authentication enabled, etcd (since 3.2) takes the common name for the user, and
- * only root may read and hash everything. Node cannot make certificates, so this writes DER (X.680, RFC 5280).
+ * The common name is `root`: with authentication enabled, etcd (since 3.2) uses the common name as the user name, and
+ * only root may read and hash everything. Node cannot create certificates, so this module writes DER (X.680, RFC 5280).
  */
 import { generateKeyPairSync, randomBytes, sign } from 'node:crypto';
 
 export interface DrillCertificate {
-  /** Both are PEM. */
+  /** The certificate and the key are PEM-encoded. */
   readonly certificate: string;
   readonly key: string;
 }
@@ -30,7 +30,7 @@ export function drillCertificate(now: Date): DrillCertificate {
     tlv(0x02, serial),
     ECDSA_WITH_SHA256,
     name,
-    // The longest possible drill takes 24 days. One day back allows for a clock that is corrected meanwhile.
+    // The longest possible drill takes 24 days. Backdating by one day allows for a clock correction during the drill.
     tlv(SEQUENCE, time(now.getTime() - DAY_MS), time(now.getTime() + 60 * DAY_MS)),
     name,
     publicKey.export({ type: 'spki', format: 'der' }),
@@ -38,9 +38,9 @@ export function drillCertificate(now: Date): DrillCertificate {
       0xa3,
       tlv(
         SEQUENCE,
-        extension('2.5.29.19', tlv(SEQUENCE, tlv(0x01, Buffer.from([0xff])))), // a certificate authority
+        extension('2.5.29.19', tlv(SEQUENCE, tlv(0x01, Buffer.from([0xff])))), // basicConstraints: CA
         extension('2.5.29.15', tlv(0x03, Buffer.from([2, 0x84]))), // digitalSignature and keyCertSign
-        extension('2.5.29.37', tlv(SEQUENCE, oid('1.3.6.1.5.5.7.3.1'), oid('1.3.6.1.5.5.7.3.2'))), // server and client
+        extension('2.5.29.37', tlv(SEQUENCE, oid('1.3.6.1.5.5.7.3.1'), oid('1.3.6.1.5.5.7.3.2'))), // serverAuth and clientAuth
         extension('2.5.29.17', tlv(SEQUENCE, tlv(0x87, LOOPBACK), tlv(0x82, Buffer.from('localhost')))),
       ),
     ),

@@ -1,6 +1,6 @@
 /**
- * Compares the answers of the scratch etcd with the restore record and the backup. Only a real difference is
- * `verification-failed`. Messages contain no keys or values, because they go into logs and stores.
+ * Compares the responses of the scratch etcd with the restore record and the backup. Only an actual mismatch is
+ * `verification-failed`. Messages contain no keys or values, because they end up in logs and stores.
  */
 import { randomUUID } from 'node:crypto';
 import { WardenError } from '../../errors.ts';
@@ -14,12 +14,12 @@ import type { KeyValue } from '../../mvcc/key-value.ts';
 import { checkRestored } from '../check/check.ts';
 import type { RestoreContext } from '../types.ts';
 
-/** Generous, because this etcd has the lowest priority. The time limit of the drill ends slow calls. */
+/** These timeouts are generous, because the scratch etcd runs at the lowest priority. The drill timeout cancels slow calls. */
 const READY_MS = 10 * 60_000;
 const HASH_MS = 60 * 60_000;
-/** A value has at most 1.5 MiB, unless etcd has other settings. */
+/** A value is at most 1.5 MiB, unless etcd is configured differently. */
 const MAX_REPLY = 256 * 2 ** 20;
-/** etcd reads this as "from the first key" and "without end". */
+/** etcd interprets this as "from the first key" and "to the last key". */
 const NUL = Buffer.alloc(1);
 
 export class Comparison {
@@ -40,9 +40,9 @@ export class Comparison {
   }
 
   /**
-   * Does the same as `restore --check`: compares ids, members, alarms, revision, compact revision and HashKV.
-   * @returns the release of etcd
-   * @throws WardenError `verification-failed`, `timeout`; `unproved` when the hash of this release proves nothing
+   * Like `restore --check`, compares IDs, members, alarms, revision, compact revision and HashKV.
+   * @returns the etcd version
+   * @throws WardenError `verification-failed`, `timeout`; `unproved` if the hash of this etcd release proves nothing
    */
   async record(): Promise<string> {
     const { signal, progress } = this.#context;
@@ -50,10 +50,10 @@ export class Comparison {
     const { outcome, reasons, members } = await checkRestored({ record: this.#record, access: this.#access, signal, progress, ...limits });
     const why = reasons.join('; ');
     if (outcome === 'differs') throw differs(why);
-    if (outcome === 'waiting') throw new WardenError('timeout', `the scratch etcd did not answer in time: ${why}`);
+    if (outcome === 'waiting') throw new WardenError('timeout', `the scratch etcd did not respond in time: ${why}`);
     if (outcome !== 'restored')
-      throw new WardenError('unproved', `cannot compare the data of the scratch etcd: ${why}`, {
-        hint: 'use another release of etcd for the drill: drill.etcd (--etcd)',
+      throw new WardenError('unproved', `cannot compare the data in the scratch etcd: ${why}`, {
+        hint: 'use a different etcd release for the drill: set drill.etcd (--etcd)',
       });
     return members[0]?.version ?? '';
   }
@@ -65,14 +65,14 @@ export class Comparison {
       call(RANGE_PAGE, { key: NUL, rangeEnd: NUL, countOnly: true, revision: BigInt(revision) }),
     );
     const count = Number(reply.count);
-    if (count !== keyCount) throw differs(`etcd counts ${count} keys at revision ${revision}, the restore record says ${keyCount}`);
+    if (count !== keyCount) throw differs(`etcd counts ${count} keys at revision ${revision}, but the restore record has ${keyCount}`);
     return count;
   }
 
   /**
-   * Compares one record of the backup with etcd's value of the key, at the restored revision. If the key was changed
-   * later, the value at the record's own revision is compared.
-   * @returns false when that revision is compacted, or the restore left it out
+   * Compares one record from the backup with the key's value in etcd at the restored revision. If the key was modified
+   * later, compares the value at the record's own revision instead.
+   * @returns false if that revision is compacted, or the restore omitted it
    */
   async value(expected: KeyValue): Promise<boolean> {
     const { revision, compactRevision, raisedFrom } = this.#record;
@@ -82,7 +82,7 @@ export class Comparison {
       if (raisedFrom !== undefined || at < BigInt(compactRevision)) return false;
       found = await this.#get(expected.key, at);
     }
-    if (found === undefined) throw differs(`etcd lacks the change of revision ${at}`);
+    if (found === undefined) throw differs(`etcd is missing the change at revision ${at}`);
     const same =
       found.modRevision === at &&
       found.createRevision === expected.createRevision &&
@@ -112,6 +112,6 @@ export class Comparison {
 
 export function differs(sentence: string): WardenError {
   return new WardenError('verification-failed', `the restored data differs from the backup: ${sentence}`, {
-    hint: 'restore from another backup, and keep this one to find the cause',
+    hint: 'restore from a different backup, and keep this one to investigate the cause',
   });
 }

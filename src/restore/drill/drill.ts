@@ -1,10 +1,10 @@
 /**
- * Rehearses the restore of the newest backup of each store, and reads it from that store alone. If changes are recorded,
- * it rehearses a random moment instead. Without an etcd on this machine only the restored files are checked. Every store
- * of the cluster gets the results.
+ * Runs a restore drill on the newest backup in each store, reading from that store alone. If there is a change log, the
+ * drill restores a random point in time instead. Without an etcd binary on this host, only the restored files are
+ * checked. The results are written to every store of the cluster.
  *
- * `failed` means that a restore would not give the data of the backup. `inconclusive` means that the rehearsal was not
- * possible: this says nothing about the backup, and the drill counts as not done.
+ * `failed` means that a restore would not reproduce the data in the backup. `inconclusive` means that the drill could
+ * not run: this implies nothing about the backup, and the drill counts as not done.
  */
 import { identityFor } from '../../archive/identity.ts';
 import { openObject } from '../../archive/open.ts';
@@ -42,9 +42,9 @@ import { rehearse, type RehearsalRequest } from './rehearse.ts';
 
 export interface DrillRequest {
   readonly cluster: string;
-  /** Names of the stores to drill. Without this, all stores of the cluster. */
+  /** The names of the stores to drill. Defaults to all stores of the cluster. */
   readonly stores?: readonly string[] | undefined;
-  /** Without this, the newest backup of each store. */
+  /** Defaults to the newest backup in each store. */
   readonly id?: string | undefined;
 }
 
@@ -55,15 +55,15 @@ export interface DrillLine extends Partial<DrillFigures> {
   readonly id?: string;
   readonly outcome: 'ok' | 'failed' | 'inconclusive';
   readonly reason?: string;
-  /** Which keys of the API server the restored data needs, as sentences. */
+  /** Sentences that list the API server encryption keys that the restored data needs. */
   readonly needs?: readonly string[];
-  /** The code of the error that ended the drill (docs/errors.md). */
+  /** The code of the error that stopped the drill (docs/errors.md). */
   readonly code?: ErrorCode;
 }
 
 /**
- * @returns one line for each store
- * @throws WardenError `usage` for an unknown store or cluster; `ambiguous`, `nothing-found` for an unknown id
+ * @returns one result for each store
+ * @throws WardenError `usage` for an unknown store or cluster; `ambiguous`, `nothing-found` for an unknown ID
  */
 export async function drill(request: DrillRequest, context: JobContext): Promise<readonly DrillLine[]> {
   const settings = clusterOf(context.config, request.cluster);
@@ -77,20 +77,23 @@ export async function drill(request: DrillRequest, context: JobContext): Promise
 
 export interface DrillSubject extends DrillRequest {
   readonly settings: Pick<ClusterConfig, 'drill' | 'dataDir' | 'endpoints' | 'encryption'>;
-  /** Stores with recorded changes. Default: those of the backups. */
+  /** The stores that hold the change log. Defaults to the backup stores. */
   readonly changeStores?: readonly Store[];
   /** See `ownCatalog`. */
   readonly except?: readonly string[] | undefined;
 }
 
-/** See {@link drill}. @param stores all stores of the cluster, because each gets the results */
+/**
+ * See {@link drill}.
+ * @param stores all stores of the cluster, because the results are written to each of them
+ */
 export async function drillStores(stores: readonly Store[], subject: DrillSubject, context: JobContext): Promise<readonly DrillLine[]> {
   const { cluster, settings } = subject;
   const { signal, config, logger } = context;
   const unknown = subject.stores?.find((name) => !stores.some((store) => store.name === name));
   if (unknown !== undefined)
     throw usageError(`cluster ${cluster} has no store ${unknown}`, `its stores are: ${stores.map(({ name }) => name).join(', ')}`);
-  // Reports a wrong id once, instead of one inconclusive drill for each store.
+  // Report an invalid ID once, instead of one inconclusive drill for each store.
   const id = subject.id === undefined ? undefined : findBackup(await loadCatalog(stores, cluster, context, subject), subject.id).id;
   await sweepDrills(folderOf(settings, context), { olderThanMs: config.daemon.sweepAgeMs, now: context.now(), signal });
   const lines: DrillLine[] = [];
@@ -101,7 +104,7 @@ export async function drillStores(stores: readonly Store[], subject: DrillSubjec
     const { outcome, ...fields } = line;
     const error = { code: line.code, message: line.reason };
     if (outcome === 'failed') logger.error({ ...fields, error }, 'the drill failed: the restored data differs from the backup');
-    else if (outcome === 'inconclusive') logger.warn({ ...fields, error }, 'the drill was not possible');
+    else if (outcome === 'inconclusive') logger.warn({ ...fields, error }, 'the drill could not run');
     else logger.info(fields, 'the drill succeeded');
   }
   return lines;
@@ -133,11 +136,11 @@ async function drillStore(store: Store, stores: readonly Store[], subject: Drill
         : undefined;
     backup = moment?.backup ?? (id === undefined ? chooseBackup(catalog, { latest: true }, context.now()).backup : findBackup(catalog, id));
     const what = `${backup.id}${moment === undefined ? '' : ` with the changes up to revision ${moment.revision}`}`;
-    context.progress({ step: 'drill', message: `rehearsing the restore of ${what} from ${store.name}`, subject: store.name });
+    context.progress({ step: 'drill', message: `running a restore drill of ${what} from ${store.name}`, subject: store.name });
     const { encryption } = backup.manifest.stored;
     if (encryption === 'age' && identities === undefined)
-      throw new WardenError('key-missing', `${backup.id} is encrypted and no identity is configured, so this machine cannot restore it`, {
-        hint: 'set encryption.identity, or run the drill on the machine that has the identity',
+      throw new WardenError('key-missing', `${backup.id} is encrypted and no identity is configured, so this host cannot restore it`, {
+        hint: 'set encryption.identity, or run the drill on the host that has the identity',
       });
     const parent = folderOf(settings, context);
     if (!settings.drill.sharedDisk) await refuseSharedDisk(parent, settings, clusterIdsOf(catalog));
@@ -149,24 +152,26 @@ async function drillStore(store: Store, stores: readonly Store[], subject: Drill
         : ofMoment(moment, { stores: [store], changeStores, identities, store: store.name }, limited);
     const request = { source, etcd, minor, parent, sample: settings.drill.sample, open };
     const figures = await rehearse(request, limited).finally(() => void source.close());
-    const reason = why === undefined ? {} : { reason: `${why}: only the restored files were checked, which proves less` };
+    const reason = why === undefined ? {} : { reason: `${why}: only the restored files were checked, which is a weaker check` };
     const { kubernetes } = backup.manifest;
     const needs = kubernetes === undefined ? {} : { needs: needsInWords(kubernetes) };
     line = { store: store.name, id: backup.id, outcome: 'ok', level, ...reason, ...needs, ...figures };
   } catch (thrown) {
     context.signal.throwIfAborted();
-    const late = new WardenError('timeout', `the drill did not end within ${formatDuration(timeoutMs)}`, { hint: 'raise drill.timeout' });
+    const late = new WardenError('timeout', `the drill did not finish within ${formatDuration(timeoutMs)}`, {
+      hint: 'increase drill.timeout',
+    });
     const error = limit.aborted ? late : asError(thrown);
     const { code, message, hint } = errorDetails(error);
-    context.logger.debug({ store: store.name, id: backup?.id, err: error }, 'the drill ended with an error');
+    context.logger.debug({ store: store.name, id: backup?.id, err: error }, 'the drill stopped with an error');
     if (backup !== undefined && (await wasRemoved(error, store, backup, context.signal)))
-      return { store: store.name, id: backup.id, outcome: 'inconclusive', reason: `${backup.id} was removed while it was read` };
+      return { store: store.name, id: backup.id, outcome: 'inconclusive', reason: `${backup.id} was removed while it was being read` };
     line = {
       store: store.name,
       ...(backup === undefined ? {} : { id: backup.id }),
       outcome: provesDamage(code) ? 'failed' : 'inconclusive',
       ...(level === undefined ? {} : { level }),
-      // Stores and /readyz show only the reason, so it contains the hint.
+      // Stores and /readyz show only the reason, so it must include the hint.
       reason: code === 'refused' && hint !== undefined ? `${message} (${hint})` : message,
       code,
     };
@@ -175,9 +180,9 @@ async function drillStore(store: Store, stores: readonly Store[], subject: Drill
   return line;
 }
 
-/** Changes from before the first signature cannot be restored, so the backup alone is rehearsed. */
+/** Changes recorded before the first signature cannot be restored, so the drill then uses the backup alone. */
 async function rehearsable(moment: Moment | undefined, reading: ReadSegmentOptions): Promise<Moment | undefined> {
-  // Without the identity, nothing can be rehearsed. The caller reports that.
+  // Without the identity no drill is possible. The caller reports that.
   const isBlind = reading.identities === undefined && moment?.segments.some(({ encrypted }) => encrypted) === true;
   if (moment === undefined || isBlind) return moment;
   return (await areTrusted(moment.segments, { ...reading, trust: moment.trust })) ? moment : undefined;
@@ -208,9 +213,9 @@ interface ScratchServer {
 }
 
 /**
- * @param version release of the backup, empty if unknown
- * @param configured the etcd that the user named
- * @throws WardenError `refused` when the named etcd cannot start on the backup; `usage`, `refused` when no release can
+ * @param version the etcd version of the backup, or empty if unknown
+ * @param configured the etcd binary that the user specified
+ * @throws WardenError `refused` if the specified etcd cannot start on the backup; `usage`, `refused` if no release can
  */
 async function chooseServer(version: string, configured: string | undefined, signal: AbortSignal): Promise<ScratchServer> {
   const backup = version === '' ? undefined : version;
@@ -226,16 +231,16 @@ async function chooseServer(version: string, configured: string | undefined, sig
       why = error.message;
     }
   }
-  // A user who names an etcd expects it to start. Checking only the files would hide the problem.
+  // A user who specifies an etcd binary expects it to start. Checking only the files would hide the problem.
   if (configured !== undefined)
     throw refused(
-      `cannot start the etcd of this drill: ${why}`,
-      'name another one with drill.etcd (--etcd). Without one, only the restored files are checked, which proves less',
+      `cannot start etcd for this drill: ${why}`,
+      'specify a different binary with drill.etcd (--etcd). Without an etcd binary, only the restored files are checked, which is a weaker check',
     );
   return { etcd: undefined, minor: chooseMinor({ asked: undefined, backup, head: undefined, installed: undefined }).minor, why };
 }
 
-/** The writes of a drill can delay the fsync of another etcd on the same disk, and so cause elections. */
+/** A drill's writes can delay the fsync of another etcd on the same disk, and so cause leader elections. */
 async function refuseSharedDisk(
   parent: string,
   { dataDir, endpoints }: DrillSubject['settings'],
@@ -244,8 +249,8 @@ async function refuseSharedDisk(
   const shared = await dataDirBeside(parent, dataDir, { endpoints, clusterIds });
   if (shared === undefined) return;
   throw refused(
-    `${parent} is on the disk that holds etcd's data directory ${shared}`,
-    'name a folder on another disk with drill.folder, or allow it with drill.sharedDisk (--shared-disk)',
+    `${parent} is on the same disk as the etcd data directory ${shared}`,
+    'set drill.folder to a directory on a different disk, or allow the shared disk with drill.sharedDisk (--shared-disk)',
   );
 }
 
@@ -261,6 +266,6 @@ async function record(line: DrillLine, { id, cluster }: Backup, stores: readonly
     );
   } catch (error) {
     context.signal.throwIfAborted();
-    context.logger.warn({ id, store, err: asError(error) }, 'cannot record the result of the drill');
+    context.logger.warn({ id, store, err: asError(error) }, 'cannot record the drill result');
   }
 }

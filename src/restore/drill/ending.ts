@@ -1,25 +1,25 @@
-/** Why an etcd that etcd-warden started has ended by itself. */
+/** Explains why an etcd process started by etcd-warden exited unexpectedly. */
 import { WardenError } from '../../errors.ts';
 import type { Guarded } from './guard.ts';
 
-/** Decides from the output of etcd whether the backup is bad. It is not if etcd reports a problem of the machine. */
+/** Uses the etcd output to decide whether the backup is at fault. It is not if etcd reports a problem with the host. */
 export function endingOf(etcd: Guarded, code: number): WardenError {
   const output = etcd.output();
   const last = lastError(output);
   const why = last === undefined ? '' : `: ${last}`;
   if (/no space left on device|disk quota exceeded/i.test(output))
-    return new WardenError('disk-full', `the disk of the scratch etcd is full${why}`);
+    return new WardenError('disk-full', `the scratch etcd ran out of disk space${why}`);
   if (code === 126 || code === 127) return new WardenError('failed', `the scratch etcd cannot be run${why}`);
   if (code > 128)
     return new WardenError('failed', `the scratch etcd was killed by signal ${code - 128}`, {
-      hint: 'perhaps the machine ran out of memory: etcd maps the whole database into memory',
+      hint: 'the host may have run out of memory: etcd maps the entire database into memory',
     });
   if (/address already in use|too many open files|cannot allocate memory|permission denied|flag provided but not defined/i.test(output))
     return new WardenError('failed', `the scratch etcd did not start${why}`);
-  return new WardenError('verification-failed', `etcd does not run on the restored data (exit code ${code})${why}`);
+  return new WardenError('verification-failed', `etcd failed to run on the restored data (exit code ${code})${why}`);
 }
 
-/** Returns message and error of the last error line. Other fields may contain keys. A panic is plain text. */
+/** Returns the message and error of the last error line, but no other fields, which may contain keys. A panic is plain text. */
 function lastError(output: string): string | undefined {
   const lines = output.trim().split('\n');
   for (const line of lines.toReversed()) {

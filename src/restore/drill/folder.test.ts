@@ -14,7 +14,7 @@ beforeEach(() => {
   return () => removeFolder(own);
 });
 
-/** As a process of another container names it, whose pids mean nothing here. */
+/** Creates a drill directory named by a process in another container, whose PIDs are meaningless here. */
 function folderOfAnother(ageMs: number): string {
   const name = `warden-4711-12345-00000000-${'0'.repeat(12)}`;
   const path = join(parent, 'drill', name);
@@ -28,13 +28,13 @@ function sweep(olderThanMs: number): Promise<readonly string[]> {
   return sweepDrills(parent, { olderThanMs, now: new Date(), signal: new AbortController().signal });
 }
 
-describe('a folder of a drill in another container', () => {
-  test('stays while its last sign of life is some minutes old, whatever the age of leftovers', async () => {
+describe('the directory of a drill in another container', () => {
+  test('is kept while its last heartbeat is only minutes old, regardless of the sweep age', async () => {
     folderOfAnother(9 * MINUTE);
     expect(await sweep(1_000)).toEqual([]);
   });
 
-  test('is removed when there was none for so long, and for as long as leftovers are kept', async () => {
+  test('is removed once its last heartbeat is older than both the heartbeat timeout and the sweep age', async () => {
     const path = folderOfAnother(30 * MINUTE);
     expect(await sweep(60 * MINUTE)).toEqual([]);
     expect(await sweep(1_000)).toEqual([path]);
@@ -42,20 +42,20 @@ describe('a folder of a drill in another container', () => {
   });
 });
 
-test('a drill gives signs of life until its folder is removed', async () => {
+test('a drill sends heartbeats until its directory is removed', async () => {
   const folder = await makeDrillFolder(parent, 0, { aliveEveryMs: 5 });
   const long = new Date(Date.now() - 60 * MINUTE);
   for (let again = 0; again < 2; again++) {
     utimesSync(folder.path, long, long);
-    await until(() => Promise.resolve(Date.now() - statSync(folder.path).mtimeMs < MINUTE), 'no sign of life');
+    await until(() => Promise.resolve(Date.now() - statSync(folder.path).mtimeMs < MINUTE), 'no heartbeat');
   }
   await folder.remove();
   expect(readdirSync(join(parent, 'drill'))).toEqual([]);
-  // Removed again, it is not there again.
+  // Removing the directory a second time succeeds.
   await folder.remove();
 });
 
-test('of this machine the process decides: one that lives keeps its folder however old, one that is dead loses it at once', async () => {
+test('on this host, the directory of a live process is kept at any age, and that of a dead process is removed immediately', async () => {
   const living = join(parent, 'drill', temporaryName());
   const dead = join(parent, 'drill', temporaryName().replace(/^warden-\d+/, 'warden-2147483646'));
   for (const path of [living, dead]) mkdirSync(path, { recursive: true });

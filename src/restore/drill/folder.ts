@@ -1,7 +1,7 @@
 /**
- * Makes and removes the folder of a drill. The next drill and the daemon end the etcd of a killed drill, and remove its
- * folder. Another machine or container cannot see the process of a drill. So a drill updates the time of its folder, and
- * only a folder with an old time is removed.
+ * Creates and removes the scratch directory of a drill. If a drill is killed, the next drill or the daemon kills its
+ * etcd and removes its directory. A drill's process is not visible from another host or container, so the drill updates
+ * the mtime of its directory as a heartbeat, and only a directory with an old mtime is removed.
  */
 import { lstat, mkdir, readdir, readFile, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -11,27 +11,27 @@ import { roomIn } from '../../store/local/room.ts';
 import { isLeftBehind, temporaryName } from '../../store/temporary.ts';
 import { removeTree } from '../directory/leftovers.ts';
 
-/** A subfolder of the configured folder. Nothing outside it is ever removed. */
+/** The subdirectory of the configured directory. Nothing outside it is ever removed. */
 const SUBFOLDER = 'drill';
-/** This file in the folder of a drill has the pid of its etcd. guard.ts writes it. */
+/** The file in the drill directory that holds the PID of the scratch etcd. `startGuarded` writes it. */
 export const PID_FILE = 'etcd.pid';
-/** Two WAL files, which etcd fills with zeros (64 MB each), and room for its own writes. */
+/** Space for two WAL files, which etcd preallocates (64 MB each), and for etcd's own writes. */
 const EXTRA_BYTES = 256 * 2 ** 20;
 
-/** How often a drill updates the time of its folder. */
+/** How often a drill updates the mtime of its directory. */
 const ALIVE_EVERY_MS = 30_000;
-/** After this time without an update, a drill is dead. Allows for a machine that swaps, and for clocks that differ. */
+/** A drill without a heartbeat for this long is considered dead. The margin allows for swapping and clock skew. */
 const DEAD_AFTER_MS = 10 * 60_000;
 
 export interface DrillFolder {
   readonly path: string;
-  /** Also ends an etcd that still runs on the folder. */
+  /** Also kills any etcd that is still running in the directory. */
   remove(): Promise<void>;
 }
 
 /**
- * @param databaseBytes of all databases that it will hold
- * @param options.aliveEveryMs shorter in tests
+ * @param databaseBytes the total size of the databases that the directory will hold
+ * @param options.aliveEveryMs the heartbeat interval, which tests shorten
  */
 export async function makeDrillFolder(
   parent: string,
@@ -45,19 +45,19 @@ export async function makeDrillFolder(
     const free = await roomIn(folder);
     const needed = databaseBytes + EXTRA_BYTES;
     if (free !== undefined && free < needed)
-      throw new WardenError('disk-full', `${what} needs ${needed} bytes in ${folder}, ${free} are free`, {
-        hint: 'free some space, or use another disk with drill.folder',
+      throw new WardenError('disk-full', `${what} needs ${needed} bytes in ${folder}, but only ${free} are free`, {
+        hint: 'free up space, or set drill.folder to a directory on a different disk',
       });
     await mkdir(path, { mode: 0o700 });
   } catch (error) {
     if (error instanceof WardenError) throw error;
-    throw new WardenError('disk-failed', `cannot create a folder for an etcd: ${(error as Error).message}`, {
-      hint: 'this process must be allowed to write to drill.folder, or to stateDir if that is not set',
+    throw new WardenError('disk-failed', `cannot create a scratch directory for etcd: ${(error as Error).message}`, {
+      hint: 'this process needs write permission on drill.folder, or on stateDir if drill.folder is not set',
       cause: error,
     });
   }
   const alive = setInterval(() => {
-    utimes(path, new Date(), new Date()).catch(() => {}); // the drill itself fails if the folder is gone
+    utimes(path, new Date(), new Date()).catch(() => {}); // the drill itself fails if the directory is gone
   }, aliveEveryMs);
   alive.unref();
   return {
@@ -75,16 +75,16 @@ async function removeFolder(path: string): Promise<void> {
 }
 
 /**
- * Removes the folders of dead drills.
- * @param options.olderThanMs less than 10 minutes has no effect
- * @returns their paths
+ * Removes the directories of dead drills.
+ * @param options.olderThanMs values below 10 minutes have no effect
+ * @returns the removed paths
  */
 export async function sweepDrills(
   parent: string,
   { olderThanMs, now, signal }: { readonly olderThanMs: number; readonly now: Date; readonly signal: AbortSignal },
 ): Promise<readonly string[]> {
   const folder = join(parent, SUBFOLDER);
-  const names = await readdir(folder).catch(() => []); // missing, or of another user
+  const names = await readdir(folder).catch(() => []); // missing, or owned by another user
   const removed: string[] = [];
   for (const name of names) {
     signal.throwIfAborted();
@@ -98,7 +98,7 @@ export async function sweepDrills(
   return removed;
 }
 
-/** Checks the arguments of the process, because the system may have given its pid to another program. */
+/** Checks the command line of the process first, because its PID may have been reused. */
 async function endEtcdOf(path: string): Promise<void> {
   const pid = Number(await readFile(join(path, PID_FILE), 'utf8').catch(() => ''));
   if (!Number.isInteger(pid) || pid <= 1) return;
@@ -107,6 +107,6 @@ async function endEtcdOf(path: string): Promise<void> {
   try {
     process.kill(pid, 'SIGKILL');
   } catch {
-    // It has ended meanwhile.
+    // The process has already exited.
   }
 }

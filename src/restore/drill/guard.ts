@@ -1,6 +1,6 @@
 /**
- * Starts a program that ends together with this process, even if this process is killed. Node cannot set a parent-death
- * signal. So a shell reads from a pipe of this process, and kills the program when the pipe closes.
+ * Starts a child process that exits with this process, even if this process is killed. Node cannot set a parent-death
+ * signal, so a shell reads from a pipe held by this process and kills the child when the pipe closes.
  */
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -10,9 +10,10 @@ import { WardenError } from '../../errors.ts';
 import { quietEnvironment } from '../programs.ts';
 
 /**
- * The shell waits for a line until its priority is low, because the program inherits the priority. Niceness counts only
- * within the autogroup of a session. So the group gets a niceness too (sched(7)), but a small one, or the drill would
- * never end on a busy machine. If memory runs out, the kernel kills the program first (oom_score_adj, proc(5)).
+ * The shell waits for a line until its priority has been lowered, because the child inherits the priority. Niceness
+ * applies only within the autogroup of a session, so the autogroup is niced too (sched(7)), but only slightly, or the
+ * drill would never finish on a busy host. If memory runs out, the kernel kills the child first (oom_score_adj,
+ * proc(5)).
  */
 const SCRIPT = `pidfile=$1; shift
 { echo 10 >/proc/self/autogroup; echo 1000 >/proc/self/oom_score_adj; } 2>/dev/null
@@ -32,27 +33,27 @@ exit "$code"`;
 
 const SHELL = '/bin/sh';
 const KEPT_BYTES = 64 * 1024;
-/** A killed program may first have to write large files back to a busy disk. */
+/** A killed process may first have to flush large files to a busy disk. */
 const KILL_TIMEOUT_MS = 10_000;
 
 export interface Guarded {
   output(): string;
-  /** Undefined while it runs; 128 + the signal if it was killed. */
+  /** Returns undefined while the process runs, and 128 + the signal number if it was killed. */
   code(): number | undefined;
   readonly ended: Promise<number>;
   end(): Promise<void>;
 }
 
-/** @param folder the program starts in it; default: that of this process */
+/** @param folder the working directory of the child, by default that of this process */
 export async function startGuarded(command: string, args: readonly string[], pidFile: string, folder?: string): Promise<Guarded> {
   const child = spawn(SHELL, ['-c', SCRIPT, 'sh', pidFile, command, ...args], {
     cwd: folder,
-    // In its own session, the program does not get Ctrl-C. This process ends it in order.
+    // In its own session the child does not receive Ctrl-C. This process stops it in an orderly way.
     detached: true,
     env: quietEnvironment(),
     stdio: ['pipe', 'ignore', 'pipe'],
   });
-  child.stdin.on('error', () => {}); // the shell has already ended
+  child.stdin.on('error', () => {}); // the shell has already exited
   let output = '';
   child.stderr.setEncoding('utf8').on('data', (text: string) => (output = (output + text).slice(-KEPT_BYTES)));
   let code: number | undefined;
@@ -81,7 +82,7 @@ async function end(child: ChildProcess, ended: Promise<number>, code: () => numb
   } catch {}
 }
 
-/** Lowers the priority for processor and disk. */
+/** Lowers the CPU and I/O priority. */
 async function lower({ pid }: ChildProcess): Promise<void> {
   if (pid === undefined) return;
   try {
@@ -98,6 +99,6 @@ async function lower({ pid }: ChildProcess): Promise<void> {
 function noShell(error: unknown): WardenError {
   const { code, message } = error as NodeJS.ErrnoException;
   if (code === 'ENOENT')
-    return new WardenError('refused', `there is no ${SHELL}, which must end the etcd of the drill if this process is killed`);
+    return new WardenError('refused', `${SHELL} is missing, but it is needed to stop the scratch etcd if this process is killed`);
   return new WardenError('failed', `cannot start a process: ${message}`, { cause: error });
 }

@@ -1,6 +1,6 @@
 /**
- * Checks the restored files on a machine without etcd. This proves that the files have the right content,
- * but not that an etcd starts on them.
+ * Checks the restored files on a host without an etcd binary. This proves that the files have the correct content, but
+ * not that etcd starts on them.
  */
 import { join } from 'node:path';
 import { openFile } from '../../archive/file-access.ts';
@@ -52,7 +52,7 @@ async function checkWal({ dataDir, cluster, minor, signal }: OfflineOptions): Pr
   try {
     requireEqual('size of the write-ahead log', file.size, WAL_FILE_BYTES);
     if (!(await file.read(0, expected.length, signal)).equals(expected))
-      throw differs('the write-ahead log is not that of the new cluster');
+      throw differs('the write-ahead log does not match the new cluster');
     const zeros = Buffer.alloc(STEP);
     for (let at = expected.length; at < file.size; at += STEP) {
       const block = await file.read(at, Math.min(STEP, file.size - at), signal);

@@ -1,8 +1,9 @@
 /**
- * Rehearses a restore: restores one member, starts an etcd on it, compares its answers, and removes everything again.
+ * Runs a single drill: restores one member, starts etcd on it, compares its responses, and removes everything
+ * afterwards.
  *
- * The restore is always native. With `auto`, the proof would depend on whether this machine has an etcdutl, which says
- * nothing about the machine of a real restore.
+ * The drill always uses the native builder. With `auto`, the result would depend on whether this host has etcdutl,
+ * which implies nothing about the host of a real restore.
  */
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
@@ -21,12 +22,12 @@ import { startServer, type DrillServer } from './server.ts';
 export interface RehearsalRequest {
   readonly source: RestoreSource;
   readonly etcd: EtcdProgram | undefined;
-  /** The release to restore for, without an etcd to start. */
+  /** The etcd release to restore for if there is no etcd binary to start. */
   readonly minor: EtcdMinor;
-  /** The drill makes its own folder in this one. */
+  /** The drill creates its scratch directory inside this directory. */
   readonly parent: string;
   readonly sample: number;
-  /** Opens the backup for random access, independent of the code that restores. */
+  /** Opens the backup for random access, independently of the restore code. */
   readonly open: () => Promise<RandomAccess & { close(): Promise<void> }>;
 }
 
@@ -40,16 +41,16 @@ export interface Rehearsed {
 
 /** The only member never uses its peer URL. */
 const INITIAL_CLUSTER = 'drill=https://127.0.0.1:2380';
-/** The daemon ends a job without progress, and HashKV of several gigabytes takes long. */
+/** The daemon stops a job that reports no progress, and HashKV over several gigabytes takes a long time. */
 const PROGRESS_INTERVAL_MS = 30_000;
 
 /**
- * @throws WardenError `verification-failed` and others for a bad backup; `disk-full`, `key-missing`, `refused` and others
- *   when the rehearsal was not possible
+ * @throws WardenError `verification-failed` and others for a bad backup; `disk-full`, `key-missing`, `refused` and
+ *   others if the drill could not run
  */
 export async function rehearse(request: RehearsalRequest, context: RestoreContext): Promise<Rehearsed> {
   const folder = await makeDrillFolder(request.parent, 2 * request.source.databaseBytes);
-  let message = 'restoring into a scratch folder';
+  let message = 'restoring into a scratch directory';
   const report = (next = message): void => {
     message = next;
     context.progress({ step: 'drill', message });
@@ -96,7 +97,7 @@ async function rehearseIn(folder: string, request: RehearsalRequest, context: Re
     await checkOffline({ dataDir, cluster, minor: request.minor, record, scratchFolder: folder, encrypted, signal });
     return { ...figures, recoveryMs: msSince(startedMs), sampled: 0 };
   }
-  report(`starting etcd ${etcd.version} on it`);
+  report(`starting etcd ${etcd.version} on the restored data`);
   const server = await startServer({ program: etcd, folder, dataDir, member: cluster.members[0]!, databaseBytes, signal });
   try {
     return { ...figures, ...(await compareAnswers(server, record, request, { context, report, startedMs })) };
@@ -113,10 +114,10 @@ async function compareAnswers(
 ): Promise<Pick<Rehearsed, 'recoveryMs' | 'sampled' | 'etcd'>> {
   const comparison = new Comparison(server.access, record, context);
   const compare = async (): Promise<Pick<Rehearsed, 'recoveryMs' | 'sampled' | 'etcd'>> => {
-    report('comparing its answers with the restore record');
+    report('comparing the scratch etcd with the restore record');
     const etcd = await comparison.record();
     await comparison.count();
-    // After a real restore, clients may connect from here on.
+    // After a real restore, clients could connect at this point.
     const recoveryMs = msSince(startedMs);
     report('comparing values with the backup');
     const sampled = await compareValues(comparison, request, context.signal);
@@ -127,7 +128,7 @@ async function compareAnswers(
   try {
     return await Promise.race([compared, server.died]);
   } finally {
-    comparison.close(); // this also ends its open calls
+    comparison.close(); // this also cancels its pending calls
     await compared.catch(() => {});
   }
 }

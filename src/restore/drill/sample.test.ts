@@ -23,7 +23,7 @@ const put = (main: number, sub = 0, tombstone = false): Change => ({
 });
 
 describe('a sample of a backup', () => {
-  test('holds no record twice, none that is not there and none that deletes; and is the same each time', async () => {
+  test('is deterministic, and has no duplicates, invented records or tombstones', async () => {
     const keys = Array.from({ length: 40 }, (_, i) => Buffer.from(`key-${i}`));
     const changes = randomHistory(seeded(3), { keys, transactions: 150 });
     const found = await sample(changes, 30);
@@ -37,7 +37,7 @@ describe('a sample of a backup', () => {
     expect(await sample(changes, 30)).toEqual(found);
   });
 
-  test('lies over the whole of it, and a larger one contains the smaller', async () => {
+  test('covers the entire history, and a larger sample contains the smaller one', async () => {
     const changes = Array.from({ length: 800 }, (_, i) => put(2 + i));
     const [few, many] = [await sample(changes, 16), await sample(changes, 64)];
     expect(many.slice(0, 16)).toEqual(few);
@@ -45,17 +45,17 @@ describe('a sample of a backup', () => {
     expect(eighths.size).toBe(8);
   });
 
-  test('of one transaction takes every change when asked for as many', async () => {
+  test('includes every change of a single transaction if that many are requested', async () => {
     const changes = Array.from({ length: 50 }, (_, sub) => put(5, sub));
     expect(await sample(changes, 50)).toHaveLength(50);
   });
 
-  test('passes over deletions, wherever it lands', async () => {
+  test('skips tombstones at every position', async () => {
     const changes = [put(2), ...Array.from({ length: 300 }, (_, i) => put(3 + i, 0, true)), put(303)];
     expect((await sample(changes, 9)).map(({ modRevision }) => modRevision)).toEqual([2n, 303n]);
   });
 
-  test('is empty where there is nothing, or nothing was asked for', async () => {
+  test('is empty if there are no records or none are requested', async () => {
     expect(await sample([], 5)).toEqual([]);
     expect(await sample([put(2, 0, true)], 5)).toEqual([]);
     expect(await sample([put(2)], 0)).toEqual([]);
@@ -64,7 +64,7 @@ describe('a sample of a backup', () => {
     await expect(Array.fromAsync(sampleRecords(foreign, 1, signal))).rejects.toThrow('not a revision');
   });
 
-  test('leaves out the empty record of etcdutl --bump-revision', async () => {
+  test('omits the empty record that etcdutl --bump-revision writes', async () => {
     const [key, value] = recordsOf([put(2)])[0]!;
     const bumped = boltFile({
       key: [

@@ -1,8 +1,8 @@
 /**
- * Reads sample records from a backup, spread over its whole history. The same backup always gives the same samples.
+ * Reads sample records from a backup, spread over its entire history. The same backup always yields the same samples.
  *
- * The samples are at 1/2, 1/4, 3/4, 1/8, ... of the revisions, so that any number of samples is spread evenly. Old records
- * that survived compactions have large gaps between their revisions, so they are sampled more often.
+ * The samples are taken at 1/2, 1/4, 3/4, 1/8, ... of the revision range, so any number of samples is spread evenly.
+ * Old records that survived compactions have large gaps between their revisions, so they are sampled more often.
  */
 import { openBolt } from '../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
@@ -10,13 +10,13 @@ import { notEtcd } from '../../mvcc/errors.ts';
 import { parseKeyValue, type KeyValue } from '../../mvcc/key-value.ts';
 import { encodeRevision, isRevision, isTombstone, mainOf } from '../../mvcc/revision.ts';
 
-/** Several revisions can lead to the same record, above all when there are few records. */
+/** Several revisions can resolve to the same record, especially if there are few records. */
 const TRIES_FOR_EACH = 4;
-/** Default limit of etcd for the changes in one transaction (--max-txn-ops). */
+/** etcd's default limit on the operations in one transaction (--max-txn-ops). */
 const MAX_TXN_CHANGES = 128;
 const NO_REVISION = 'the key of a record is not a revision';
 
-/** Yields at most `count` different records, without deletions. */
+/** Yields at most `count` distinct records, and skips tombstones. */
 export async function* sampleRecords(file: RandomAccess, count: number, signal: AbortSignal): AsyncGenerator<KeyValue, void, undefined> {
   const bucket = await (await openBolt(file, signal)).bucket('key', signal);
   if (bucket === undefined) throw notEtcd('it has no bucket key');
@@ -25,7 +25,7 @@ export async function* sampleRecords(file: RandomAccess, count: number, signal: 
   if (!isRevision(last.key)) throw notEtcd(NO_REVISION);
   const end = mainOf(last.key); // the buffer is valid only until the next read
   const seen = new Set<string>();
-  /** Takes the next unused record of the leaf at this revision. */
+  /** Returns the next unused record in the leaf page at this revision. */
   async function takeAt(main: bigint, sub: bigint): Promise<{ readonly main: bigint; readonly record: KeyValue } | undefined> {
     for await (const batch of bucket!.batches({ from: encodeRevision({ main, sub, tombstone: false }), signal })) {
       for (const { key, value } of batch) {
@@ -37,7 +37,7 @@ export async function* sampleRecords(file: RandomAccess, count: number, signal: 
         seen.add(name);
         return { main: mainOf(key), record: copied(parseKeyValue(value)) };
       }
-      // Continue with the next leaf only if this one has nothing but deletions.
+      // Continue with the next leaf only if this leaf holds nothing but tombstones.
       if (batch.some(({ key }) => !isTombstone(key))) return undefined;
     }
     return undefined;
@@ -48,13 +48,13 @@ export async function* sampleRecords(file: RandomAccess, count: number, signal: 
   const span = Number(end - first.main);
   for (let step = 1; seen.size < count && step < count * TRIES_FOR_EACH; step += 1) {
     const main = first.main + BigInt(Math.ceil(span * fraction(step, 2)));
-    // If the transaction has fewer changes, or all were taken, start at its first change.
+    // If the transaction has fewer changes, or all of them are already sampled, start at its first change.
     const taken = (await takeAt(main, BigInt(Math.floor(MAX_TXN_CHANGES * fraction(step, 3))))) ?? (await takeAt(main, 0n));
     if (taken !== undefined) yield taken.record;
   }
 }
 
-/** Halton's sequence: for base 2 it is 1/2, 1/4, 3/4, 1/8, 5/8, ... */
+/** Computes the Halton sequence. For base 2 it is 1/2, 1/4, 3/4, 1/8, 5/8, ... */
 function fraction(step: number, base: number): number {
   let [sum, weight] = [0, 1 / base];
   for (let left = step; left > 0; left = Math.floor(left / base), weight /= base) sum += (left % base) * weight;

@@ -14,7 +14,7 @@ import { startGuarded, type Guarded } from './guard.ts';
 
 export interface DrillServer {
   readonly access: ClusterAccess;
-  /** Rejects when etcd ends by itself. Never resolves. */
+  /** Rejects if etcd exits unexpectedly. Never resolves. */
   readonly died: Promise<never>;
   stop(): Promise<void>;
 }
@@ -28,20 +28,20 @@ export interface ServerOptions {
   readonly signal: AbortSignal;
 }
 
-/** Another program can take a free port before etcd listens on it. */
+/** Another process can take a free port before etcd listens on it. */
 const PORTS_TRIED = 5;
 const ASK_EVERY_MS = 100;
 const DIAL_MS = 2_000;
-/** A request to a starting etcd may get no answer, so it is repeated after this time. */
+/** A request to an etcd that is still starting may get no response, so it is retried after this timeout. */
 const FIRST_ANSWER_MS = 10_000;
-/** Generous, because this etcd has the lowest priority. */
+/** This timeout is generous, because the scratch etcd runs at the lowest priority. */
 const REQUEST_MS = 60_000;
-/** With etcd's default of 2 GiB, a larger database would refuse writes. */
+/** With etcd's default quota of 2 GiB, a larger database would reject writes. */
 const QUOTA_BYTES = 8 * 2 ** 30;
 
 /**
- * Resolves when etcd answers a linearizable read.
- * @throws WardenError `verification-failed` when etcd rejects the data; `disk-full`, `failed` for problems of the machine
+ * Resolves once etcd serves a linearizable read.
+ * @throws WardenError `verification-failed` if etcd rejects the data; `disk-full`, `failed` for problems with the host
  */
 export async function startServer(options: ServerOptions): Promise<DrillServer> {
   const { certificate, key } = drillCertificate(new Date());
@@ -111,7 +111,7 @@ function argumentsFor({ program, dataDir, member, databaseBytes }: ServerOptions
     '--log-outputs=stderr',
     '--log-level=warn',
     `--quota-backend-bytes=${Math.max(QUOTA_BYTES, 2 * databaseBytes)}`,
-    // Since 3.5. The data is deleted anyway, and fsync would slow down another etcd on the same disk.
+    // The flag exists since 3.5. The data is deleted anyway, and fsync would slow down another etcd on the same disk.
     ...(program.minor === '3.4' ? [] : ['--unsafe-no-fsync']),
   ];
 }

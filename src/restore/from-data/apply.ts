@@ -1,4 +1,4 @@
-/** Starts an etcd on a scratch member, and waits until it has applied its log to the database. */
+/** Starts etcd on a scratch member, and waits until it has applied its Raft log to the database. */
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { openFile } from '../../archive/file-access.ts';
@@ -12,24 +12,27 @@ import { CLIENT_SOCKET, PEER_SOCKET, SCRATCH_CLUSTER } from './scratch-member.ts
 
 export interface ApplyRequest {
   readonly program: EtcdProgram;
-  /** Holds the data directory and the sockets. */
+  /** The directory that holds the data directory and the sockets. */
   readonly folder: string;
   readonly dataDir: string;
   readonly database: string;
   readonly databaseBytes: number;
-  /** The last entry that must be in the database. */
+  /** The index of the last entry that must be applied to the database. */
   readonly until: number;
   readonly onProgress: (index: number) => void;
   readonly signal: AbortSignal;
 }
 
 const LOOK_EVERY_MS = 50;
-/** etcd first reads the whole database, which may be on a slow disk. */
+/** etcd first reads the entire database, which may be on a slow disk. */
 const STALLED_MS = 10 * 60_000;
-/** A full quota would make it write an alarm. */
+/** If the quota were exceeded, etcd would raise an alarm. */
 const QUOTA_BYTES = 8 * 2 ** 30;
 
-/** @throws WardenError `verification-failed` if etcd does not run on the data; `timeout`; `disk-full`, `failed` for problems of the machine */
+/**
+ * @throws WardenError `verification-failed` if etcd fails to run on the data; `timeout`; `disk-full`, `failed` for
+ *   problems with the host
+ */
 export async function applyLog(request: ApplyRequest): Promise<void> {
   const { program, folder, database, until, signal, onProgress } = request;
   const etcd = await startGuarded(program.path, argumentsFor(request), join(folder, PID_FILE), folder);
@@ -45,7 +48,7 @@ export async function applyLog(request: ApplyRequest): Promise<void> {
       const code = etcd.code();
       if (code !== undefined) throw endingOf(etcd, code);
       if (performance.now() - since > STALLED_MS)
-        throw new WardenError('timeout', `etcd ${program.version} has applied no entry of the log for ${STALLED_MS / 60_000} minutes`);
+        throw new WardenError('timeout', `etcd ${program.version} has applied no Raft log entry for ${STALLED_MS / 60_000} minutes`);
       await delay(LOOK_EVERY_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
     }
   } finally {
@@ -68,12 +71,12 @@ function argumentsFor({ program, dataDir, databaseBytes }: ApplyRequest): string
     '--log-outputs=stderr',
     '--log-level=error',
     `--quota-backend-bytes=${Math.max(QUOTA_BYTES, 2 * databaseBytes)}`,
-    // Since 3.5. The folder is removed afterwards.
+    // The flag exists since 3.5. The directory is removed afterwards.
     ...(program.minor === '3.4' ? [] : ['--unsafe-no-fsync']),
   ];
 }
 
-/** @returns undefined if etcd wrote the file meanwhile, so that the pages did not fit together */
+/** @returns undefined if etcd wrote to the file during the read, so that the pages were inconsistent */
 async function appliedIndex(path: string, signal: AbortSignal): Promise<number | undefined> {
   const file = await openFile(path);
   try {

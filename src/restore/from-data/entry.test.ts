@@ -8,22 +8,22 @@ function entry(type: number, data: Buffer): Buffer {
 
 const HEADER = bytesField(100, numberField(1, 5));
 
-describe('an entry of the log', () => {
+describe('a Raft log entry', () => {
   test.each([
     ['a put', bytesField(4, bytesField(1, Buffer.from('key')))],
     ['a lease', bytesField(8, numberField(1, 60))],
-    ['an alarm, which decides whether later writes count', bytesField(10, numberField(2, 1))],
+    ['an alarm, which determines whether later writes are applied', bytesField(10, numberField(2, 1))],
     ['a new user', bytesField(1100, bytesField(1, Buffer.from('root')))],
-  ])('stays if it is %s', (_, request) => {
+  ])('is kept if it is %s', (_, request) => {
     const whole = entry(0, Buffer.concat([HEADER, request]));
     expect(dataEntry(whole)).toBe(whole);
   });
 
   test.each([
     ['adds or removes a member', entry(1, numberField(2, 1))],
-    ['names a member', entry(0, Buffer.concat([HEADER, bytesField(1301, numberField(1, 7))]))],
-    ['sets the version of the cluster', entry(0, Buffer.concat([HEADER, bytesField(1300, bytesField(1, Buffer.from('3.6.0')))]))],
-    ['writes to the store of etcd 2', entry(0, Buffer.concat([numberField(1, 9), bytesField(2, Buffer.from('PUT'))]))],
+    ['sets the name of a member', entry(0, Buffer.concat([HEADER, bytesField(1301, numberField(1, 7))]))],
+    ['sets the cluster version', entry(0, Buffer.concat([HEADER, bytesField(1300, bytesField(1, Buffer.from('3.6.0')))]))],
+    ['writes to the v2 store', entry(0, Buffer.concat([numberField(1, 9), bytesField(2, Buffer.from('PUT'))]))],
   ])('becomes empty if it %s', (_, whole) => {
     expect(dataEntry(whole)).toEqual(emptyEntry(4, 70));
   });

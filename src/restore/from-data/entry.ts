@@ -1,20 +1,21 @@
 /**
- * Decides which entries of a raft log change data. The others change members, versions or the old store of etcd 2. The
- * restored cluster has its own members, and etcd ends when it is told about an unknown one. So these entries become empty.
+ * Decides which Raft log entries change data. The other entries change the membership, versions or the v2 store. The
+ * restored cluster has its own members, and etcd exits if an entry refers to an unknown member, so those entries are
+ * replaced with empty ones.
  *
  * Sources: raft/raftpb (Entry), api/etcdserverpb/raft_internal.proto (InternalRaftRequest), 3.4 to 3.7.
  */
 import { BYTES, readBytes, readFields, readUnsigned, skipValue, VARINT } from '../../mvcc/protobuf.ts';
 import { numberField } from '../directory/encoding.ts';
 
-/** EntryNormal. Other types change the members. */
+/** EntryNormal. The other entry types change the membership. */
 const NORMAL = 0;
-/** `v2` in InternalRaftRequest. In a request of etcd 2 itself, the same field is the method. */
+/** The `v2` field of InternalRaftRequest. In a plain v2 request, the same field number holds the method. */
 const OLD_STORE = 2;
-/** The cluster's version, a member's name and client URLs, and downgrades. */
+/** The fields that set the cluster version, a member's name and client URLs, and downgrades. */
 const ABOUT_CLUSTER: ReadonlySet<number> = new Set([1300, 1301, 1302, 9900]);
 
-/** @returns the entry as it is, or an empty one with the same term and index */
+/** @returns the unchanged entry, or an empty entry with the same term and index */
 export function dataEntry(entry: Buffer): Buffer {
   let type = NORMAL;
   let term = 0;
@@ -34,14 +35,14 @@ export function dataEntry(entry: Buffer): Buffer {
   return emptyEntry(term, index);
 }
 
-/** As a new leader writes it. */
+/** Encodes an empty entry like the one that a new leader writes. */
 export function emptyEntry(term: number, index: number): Buffer {
   return Buffer.concat([numberField(1, NORMAL), numberField(2, term), numberField(3, index)]);
 }
 
 function isAboutCluster(request: Buffer): boolean {
   let found = false;
-  readFields({ bytes: request, at: 0, what: 'a request in the log' }, (field, tag, cursor) => {
+  readFields({ bytes: request, at: 0, what: 'a request in the Raft log' }, (field, tag, cursor) => {
     if (ABOUT_CLUSTER.has(field) || (field === OLD_STORE && (tag & 7) === BYTES)) found = true;
     skipValue(cursor, tag);
   });

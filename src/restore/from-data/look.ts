@@ -1,6 +1,6 @@
 /**
- * Looks at the data directory of a member: which cluster it belongs to, how new its data is, and whether its log continues its
- * database. Only reads, so an etcd may use the directory meanwhile.
+ * Inspects the data directory of a member: which cluster it belongs to, how recent its data is, and whether its Raft
+ * log continues its database. This module only reads, so etcd may use the directory concurrently.
  */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -15,17 +15,17 @@ import { type LogPoint, type RaftLog, readRaftLog } from './raft-log.ts';
 
 export interface DataDirectory {
   readonly path: string;
-  /** Path of the newest database of the member; undefined if its log continues a backup. */
+  /** The path of the member's newest database. Undefined if the log is applied to a backup instead. */
   readonly database: string | undefined;
   readonly databaseBytes: number;
   readonly summary: SnapshotSummary;
-  /** Up to here the database has applied the log. */
+  /** The last log entry that is applied to the database. */
   readonly applied: LogPoint;
-  /** Undefined if it cannot be read, or does not continue the database. Then the last doubt says why. */
+  /** Undefined if the log is unreadable or does not continue the database. The last element of `doubts` then gives the reason. */
   readonly log: RaftLog | undefined;
-  /** Sentences about what is missing or damaged. */
+  /** Sentences that describe what is missing or damaged. */
   readonly doubts: readonly string[];
-  /** When etcd last wrote to it. */
+  /** When etcd last wrote to the directory. */
   readonly writtenMs: number;
 }
 
@@ -33,12 +33,13 @@ export interface DataDirectory {
 const TRIES = 5;
 const RETRY_MS = 100;
 
-/** Entries 1 and 2 of every log make the first member and its leader. */
+/** Entries 1 and 2 of every log add the first member and make it the leader. */
 const FIRST_WITH_DATA = 3;
 
 /**
- * @param walDir the directory of `--wal-dir`, if etcd had one
- * @throws WardenError `usage` if it is no data directory; `bolt-damaged` and others if its database cannot be read
+ * @param walDir the `--wal-dir` directory, if etcd used one
+ * @throws WardenError `usage` if the path is not a data directory; `bolt-damaged` and others if its database cannot be
+ *   read
  */
 export async function lookAtDataDir(path: string, walDir: string | undefined, signal: AbortSignal): Promise<DataDirectory> {
   const snap = join(path, 'member', 'snap');
@@ -49,12 +50,12 @@ export async function lookAtDataDir(path: string, walDir: string | undefined, si
   let found = { database: own, ...first, log: await readRaftLog(wal, first.applied, signal) };
   const doubts: string[] = [];
   if (typeof found.log !== 'string' && found.log.snapshot.index > found.applied) {
-    // The leader had sent a database, and etcd was killed before it put that one in place.
+    // The leader sent a snapshot, and etcd was killed before it moved the snapshot into place.
     const received = join(snap, `${found.log.snapshot.index.toString(16).padStart(16, '0')}.snap.db`);
     if (await isFile(received)) {
       const newer = await readDatabase(received, signal);
       found = { database: received, ...newer, log: await readRaftLog(wal, newer.applied, signal) };
-    } else doubts.push(`the database that the leader had sent is missing: ${received}`);
+    } else doubts.push(`the snapshot that the leader sent is missing: ${received}`);
   }
   const { database, summary, applied, databaseBytes } = found;
   const judged = judgeLog(found.log, applied);
@@ -70,7 +71,7 @@ export async function lookAtDataDir(path: string, walDir: string | undefined, si
   };
 }
 
-/** The log of a member whose database is damaged can continue a backup of the same cluster. */
+/** Inspects only the Raft log. If a member's database is damaged, its log can still be applied to a backup of the same cluster. */
 export async function lookAtLog(
   path: string,
   walDir: string | undefined,
@@ -93,16 +94,16 @@ export async function lookAtLog(
 }
 
 function judgeLog(log: RaftLog | string, applied: number): Pick<DataDirectory, 'log' | 'doubts'> {
-  if (typeof log === 'string') return { log: undefined, doubts: [`${log}, so its newest writes are missing`] };
+  if (typeof log === 'string') return { log: undefined, doubts: [`${log}, so the member's latest writes are missing`] };
   if (log.entries.length > 0 && log.first !== applied + 1) {
-    const doubt = `the database ends at log entry ${applied}, and the log begins only at ${log.first}: the changes between them are lost`;
+    const doubt = `the database ends at Raft log entry ${applied}, but the log starts at entry ${log.first}: the changes in between are lost`;
     return { log: undefined, doubts: [doubt] };
   }
-  const damaged = `the log is damaged, and only usable up to entry ${log.last.index}: ${log.flaw?.message}`;
+  const damaged = `the Raft log is damaged and only usable up to entry ${log.last.index}: ${log.flaw?.message}`;
   return { log, doubts: log.flaw?.kind === 'damaged' ? [damaged] : [] };
 }
 
-/** The end of the member's data: the last entry of its log, or of its database alone. */
+/** Returns the position at which the member's data ends: the last entry in its log, or else the last entry applied to its database. */
 export function lastPoint({ log, applied }: Pick<DataDirectory, 'log' | 'applied'>): LogPoint {
   return log === undefined || log.last.index < applied.index ? applied : log.last;
 }
@@ -133,7 +134,7 @@ function appliedIn({ consistentIndex }: Head): number {
   return Math.max(Number(consistentIndex ?? 0n), FIRST_WITH_DATA - 1);
 }
 
-/** 3.4 keeps no term in the database. */
+/** etcd 3.4 does not store the term in the database. */
 function termOf({ term }: Head, log: RaftLog | undefined): number {
   return log?.termBefore ?? (term === undefined ? (log?.entries[0]?.term ?? 1) : Number(term));
 }
@@ -142,13 +143,13 @@ async function notDataDir(path: string): Promise<WardenError> {
   const names = await readdir(path).catch((error: NodeJS.ErrnoException) => error);
   if (names instanceof Error)
     return names.code === 'ENOENT'
-      ? new WardenError('nothing-found', `there is no folder ${path}`, {
-          hint: 'name the data directory of a member, such as /var/lib/etcd',
+      ? new WardenError('nothing-found', `directory ${path} does not exist`, {
+          hint: 'specify the data directory of a member, such as /var/lib/etcd',
         })
-      : new WardenError('disk-failed', `cannot read ${path}: ${names.message}`, { hint: 'run this as root, or as the user of etcd' });
+      : new WardenError('disk-failed', `cannot read ${path}: ${names.message}`, { hint: 'run this command as root or as the etcd user' });
   const inner = names.find((name) => name === 'etcd' || name.endsWith('.etcd'));
-  return new WardenError('usage', `${path} is no data directory of etcd: it has no member/snap/db`, {
-    hint: inner === undefined ? 'name the directory of --data-dir' : `perhaps ${join(path, inner)}`,
+  return new WardenError('usage', `${path} is not an etcd data directory: it has no member/snap/db`, {
+    hint: inner === undefined ? "specify the directory from etcd's --data-dir flag" : `did you mean ${join(path, inner)}?`,
   });
 }
 
@@ -165,7 +166,7 @@ async function isFile(path: string): Promise<boolean> {
   return (await stat(path).catch(() => undefined))?.isFile() === true;
 }
 
-/** Names the member and its cluster for people. */
+/** Formats the member ID and cluster ID for messages. */
 export function ownerText({ clusterId, memberId }: Pick<RaftLog, 'clusterId' | 'memberId'>): string {
   return `member ${hex(memberId)} of cluster ${hex(clusterId)}`;
 }

@@ -33,8 +33,8 @@ function commandsOf({ steps }: RestorePlan, name: string): string {
     .join('\n');
 }
 
-describe('the plan for the disk of a member', () => {
-  test('writes the file after every etcd was stopped, and only then copies it to the other machines', () => {
+describe("the plan to restore from a member's data directory", () => {
+  test('writes the file after every etcd has stopped, and only then copies it to the other hosts', () => {
     const steps = names(plan(STOPPED));
     expect(steps.slice(0, 5)).toEqual(['stop-clients', 'stop-others', 'save', 'fetch', 'restore']);
     expect(steps.slice(-2)).toEqual(['accept', 'clean-up']);
@@ -42,12 +42,12 @@ describe('the plan for the disk of a member', () => {
     expect(commandsOf(plan(STOPPED), 'fetch')).toContain(SAVED_DATA);
   });
 
-  test('first takes a backup of one that runs, and stops it after all others', () => {
+  test('first backs up a running member, and stops it after all other members', () => {
     expect(names(plan(RUNNING)).slice(0, 5)).toEqual(['safety-copy', 'stop-clients', 'stop-others', 'stop-etcd', 'save']);
     expect(commandsOf(plan(RUNNING), 'safety-copy')).toBe('etcd-warden backup --to /b');
   });
 
-  test('keeps the program of an etcd that runs in a container, for the log', () => {
+  test('copies the binary of an etcd that runs in a container, to apply the Raft log', () => {
     const found = plan({ ...RUNNING, noEtcd: 'there is no etcd on the PATH' }, { platform: 'kubeadm' });
     expect(commandsOf(found, 'keep-program')).toContain('cp /proc/71/exe /var/tmp/etcd-warden-restore/etcd');
     expect(commandsOf(found, 'save')).toContain('--etcd /var/tmp/etcd-warden-restore/etcd');
@@ -55,12 +55,12 @@ describe('the plan for the disk of a member', () => {
     expect(late?.notes.join('\n')).toContain('there is no etcd on the PATH: add --etcd');
   });
 
-  test('names the directory of the log, and the backup that takes the place of a damaged database', () => {
+  test('passes the WAL directory, and the backup that replaces a damaged database', () => {
     const save = commandsOf(plan({ ...STOPPED, walDir: '/fast/wal', onto: ['--onto', 'B', '--from', '/b'] }), 'save');
     expect(save).toContain('--from-wal-dir /fast/wal --onto B --from /b');
   });
 
-  test('on RKE2 saves the data before that is exported for the reset', () => {
+  test('on RKE2, saves the data before exporting it for the cluster reset', () => {
     const steps = names(plan(STOPPED, { platform: 'rke2' }));
     expect(steps.slice(0, 4)).toEqual(['stop-clients', 'save', 'export', 'reset']);
   });

@@ -1,36 +1,36 @@
 /**
- * Changes the plan of a file into one for the data of a member: the file does not exist yet. It is written after the member was
- * stopped, and only then copied to the other machines. Pure.
+ * Adapts the restore plan for a snapshot file to a member's data directory. The file does not exist yet: it is written
+ * after the member has been stopped, and only then copied to the other hosts. This module is pure.
  */
 import type { UsingProcess } from '../../local-data/in-use.ts';
 import { CARRIED, MAKE_CARRIED } from '../plan/commands.ts';
 import { command } from '../plan/shell.ts';
 import type { PlanStep, RestorePlan } from '../plan/types.ts';
 
-/** The data of the member, in the folder of a plan. */
+/** The file in the plan's working directory to which the member's data is saved. */
 export const SAVED_DATA = `${CARRIED}/survivor.db`;
 
-/** The etcd of the member, where the machine has no other. */
+/** A copy of the member's etcd binary, for hosts that have no other. */
 const KEPT_PROGRAM = `${CARRIED}/etcd`;
 
 export interface Survivor {
   readonly name: string;
-  /** The process that writes to the directory now. */
+  /** The process that is currently writing to the directory. */
   readonly usedBy: UsingProcess | undefined;
-  /** Why no etcd on this machine can apply the log. */
+  /** Why no etcd binary on this host can apply the log. */
   readonly noEtcd: string | undefined;
 }
 
 export interface PlannedSurvivor extends Survivor {
   readonly dataDir: string;
   readonly walDir: string | undefined;
-  /** The etcd that applies the log, if the user named one. */
+  /** The etcd binary that applies the log, if the user specified one. */
   readonly etcd: string | undefined;
-  /** `--onto` and the flags that it needs; empty without a damaged database. */
+  /** `--onto` and the flags that it needs. Empty unless the database is damaged. */
   readonly onto: readonly string[];
-  /** `etcd-warden backup` with all flags that it needs. */
+  /** The `etcd-warden backup` command with all the flags that it needs. */
   readonly backup: string;
-  /** The same for `accept-cluster`; undefined without a store. */
+  /** The `accept-cluster` command with its flags. Undefined if there is no store. */
   readonly accept: string | undefined;
 }
 
@@ -66,15 +66,17 @@ export function withSurvivor(plan: RestorePlan, survivor: PlannedSurvivor): Rest
 function safetyCopy({ name, backup }: PlannedSurvivor): PlanStep {
   return step({
     name: 'safety-copy',
-    title: `take a backup of ${name} while it still runs`,
-    why: 'it holds nearly everything, and saves the data if a later step fails',
-    where: 'this machine',
+    title: `back up ${name} while it is still running`,
+    why: 'the backup holds nearly all of the data, and preserves it if a later step fails',
+    where: 'this host',
     commands: [backup],
-    notes: ['with users and passwords, etcd may refuse the login while most members are down. Then go on: the next steps need no login'],
+    notes: [
+      'if authentication is enabled, etcd may fail to authenticate you while a majority of the members is down. In that case, continue: the next steps do not need authentication',
+    ],
   });
 }
 
-/** Where etcd runs in a container, the machine has no program of it. */
+/** If etcd runs in a container, the host has no etcd binary. */
 function keepProgram(survivor: PlannedSurvivor): PlanStep[] {
   const { noEtcd, usedBy } = survivor;
   if (noEtcd === undefined) return [];
@@ -82,29 +84,37 @@ function keepProgram(survivor: PlannedSurvivor): PlanStep[] {
   return [
     step({
       name: 'keep-program',
-      title: 'copy the program of the running etcd',
-      why: `a later step needs it to apply the log, and ${noEtcd}`,
-      where: 'this machine',
+      title: 'copy the running etcd binary',
+      why: `a later step needs the binary to apply the Raft log, and ${noEtcd}`,
+      where: 'this host',
       commands: [`(${MAKE_CARRIED} && cp /proc/${process}/exe ${KEPT_PROGRAM} && chmod 0700 ${KEPT_PROGRAM})`],
     }),
   ];
 }
 
-/** An old member that returns could form a majority with another one, and clients would write to it. */
+/** An old member that comes back could form a quorum with another old member, and clients would write to that cluster. */
 function stopSteps(stop: PlanStep, { name, usedBy }: PlannedSurvivor): PlanStep[] {
   const others = {
     ...stop,
     name: 'stop-others',
-    title: 'stop all other members of the old cluster, so that none returns',
-    why: 'old members that start again can form a cluster beside the new one, and clients would write to it',
-    where: 'the machine of each other member',
-    notes: [...stop.notes, 'if a machine does not answer, keep it without power or network until its data directory is moved away'],
+    title: 'stop all other members of the old cluster, so that none of them comes back',
+    why: 'old members that restart can form a second cluster next to the new one, and clients would write to it',
+    where: 'the host of each other member',
+    notes: [
+      ...stop.notes,
+      'if a host is unreachable, keep it powered off or disconnected from the network until its data directory has been moved away',
+    ],
   };
   if (stop.name !== 'stop-etcd') return [stop];
   return usedBy !== undefined
     ? [
         others,
-        { ...stop, title: `stop ${name}`, why: 'its data directory can be used only when no etcd writes to it', where: 'this machine' },
+        {
+          ...stop,
+          title: `stop ${name}`,
+          why: 'the data directory can be used only when etcd is no longer writing to it',
+          where: 'this host',
+        },
       ]
     : [others];
 }
@@ -122,17 +132,17 @@ function save({ name, dataDir, walDir, onto, usedBy, noEtcd, etcd = noEtcd && us
   ];
   return step({
     name: 'save',
-    title: `save all data of ${name} to a file`,
-    why: 'the log of a member holds writes that its database lacks. An etcd of the same release applies them on a copy. The data directory is only read',
-    where: 'this machine',
+    title: `save all data from ${name} to a file`,
+    why: "the member's Raft log holds writes that are not in its database yet. An etcd binary of the same release applies them to a copy. The data directory is not modified",
+    where: 'this host',
     commands: [`(${MAKE_CARRIED} && ${command(...words)})`],
     answer: `"saved ${dataDir} ..."`,
     notes: [
-      'the file is not encrypted, and holds every secret of the cluster',
+      'the file is not encrypted and contains every secret in the cluster',
       ...(noEtcd === undefined || usedBy !== undefined
         ? []
         : [
-            `${noEtcd}: add --etcd with the path of one, or the newest writes can be missing. An image of etcd has it as /usr/local/bin/etcd`,
+            `${noEtcd}: add --etcd with the path of an etcd binary, or the latest writes may be missing. The etcd container image has the binary at /usr/local/bin/etcd`,
           ]),
     ],
   });
@@ -144,8 +154,8 @@ function accept({ accept: line }: PlannedSurvivor): PlanStep[] {
     step({
       name: 'accept',
       title: 'accept the new cluster',
-      why: 'the stores do not know that it follows the old one. Without this, old backups are never removed',
-      where: 'this machine',
+      why: 'the stores have no record that the new cluster replaces the old one. Without this step, old backups are never pruned',
+      where: 'this host',
       commands: [line],
     }),
   ];

@@ -31,7 +31,7 @@ function snapshot(index: number): Record {
 
 const OWNER: Record = [METADATA, Buffer.concat([numberField(1, 7), numberField(2, 9)])];
 
-/** One file for each list, with etcd's zeros at the end. */
+/** Writes one WAL file for each list of records, padded with zeros as etcd does. */
 function write(...files: readonly { first: number; records: readonly Record[] }[]): string[] {
   const encode = recordEncoder();
   mkdirSync(folder, { recursive: true });
@@ -53,8 +53,8 @@ async function read(applied: number): Promise<RaftLog> {
   return log;
 }
 
-describe('the log of a member', () => {
-  test('continues over its files, and names its owner', async () => {
+describe('the Raft log of a member', () => {
+  test('spans several files, and has the member ID and cluster ID', async () => {
     write({ first: 0, records: [entry(1), entry(2), state(1)] }, { first: 3, records: [entry(3), entry(4), state(3)] });
     const log = await read(2);
     expect(log).toMatchObject({
@@ -69,19 +69,19 @@ describe('the log of a member', () => {
     expect(log.entries).toHaveLength(2);
   });
 
-  test('has the entries of the later leader where two leaders wrote the same index', async () => {
+  test('keeps the entries of the later leader if two leaders wrote the same index', async () => {
     write({ first: 0, records: [entry(1), entry(2), entry(3), entry(4), entry(3, 5)] });
     const log = await read(1);
     expect(log.last).toEqual({ index: 3, term: 5 });
     expect(log.entries.map(({ term }) => term)).toEqual([2, 5]);
   });
 
-  test('begins anew after a database that the leader sent', async () => {
+  test('restarts after a snapshot from the leader', async () => {
     write({ first: 0, records: [entry(1), entry(2), snapshot(500), entry(501)] });
     expect(await read(500)).toMatchObject({ first: 501, last: { index: 501 }, snapshot: { index: 500 }, termBefore: 2, flaw: undefined });
   });
 
-  test('ends before a record that was written only in part', async () => {
+  test('ends before a partially written record', async () => {
     const [path = ''] = write({ first: 0, records: [entry(1), entry(2, 2, 'y'.repeat(3000))] });
     const bytes = readFileSync(path);
     const at = bytes.indexOf('y'.repeat(3000));
@@ -92,7 +92,7 @@ describe('the log of a member', () => {
     expect(await read(0)).toMatchObject({ last: { index: 1 }, flaw: { kind: 'torn' } });
   });
 
-  test('ends before a damaged record, and says so', async () => {
+  test('ends before a damaged record, and reports the damage', async () => {
     const [path = ''] = write({ first: 0, records: [entry(1), entry(2, 2, 'y'.repeat(300)), entry(3)] });
     const bytes = readFileSync(path);
     bytes.fill('z', bytes.indexOf('yyyy'), bytes.indexOf('yyyy') + 10);
@@ -102,13 +102,13 @@ describe('the log of a member', () => {
     expect(flaw).toMatchObject({ kind: 'damaged', message: expect.stringMatching(/wrong CRC at byte \d+ of 0000/) as string });
   });
 
-  test('does not jump over a missing file', async () => {
+  test('does not skip a missing file', async () => {
     const [, second = ''] = write({ first: 0, records: [entry(1)] }, { first: 2, records: [entry(2)] }, { first: 3, records: [entry(3)] });
     rmSync(second);
     expect(await read(0)).toMatchObject({ last: { index: 1 }, flaw: { kind: 'damaged' } });
   });
 
-  test('is missing where there is none', async () => {
+  test('is reported as missing if there are no WAL files', async () => {
     expect(await readRaftLog(join(folder, 'other'), 0, signal)).toMatch(/has no write-ahead log/);
   });
 });

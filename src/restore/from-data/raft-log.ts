@@ -1,6 +1,6 @@
 /**
- * Reads the raft log of a member's data directory: which entries it still has, and how far the member knew them to be
- * committed. As in etcd, a later entry replaces those of the same and higher indexes.
+ * Reads the Raft log in a member's data directory: which entries it still has, and up to which index the member knew
+ * them to be committed. As in etcd, a later entry replaces the entries with the same or a higher index.
  */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -22,16 +22,16 @@ export interface LogPoint {
 export interface RaftLog {
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** The member has everything up to this index, in its database or as an entry. */
+  /** The member has everything up to this index, either in its database or as a log entry. */
   readonly last: LogPoint;
-  /** The highest index that the member knew to be committed. etcd does not sync each change of it. */
+  /** The highest index that the member knew to be committed. etcd does not fsync every update of this index. */
   readonly commit: number;
-  /** The newest snapshot that the member received or wrote. Its database has at least this index. */
+  /** The newest snapshot that the member received or wrote. The member's database has at least this index. */
   readonly snapshot: LogPoint;
-  /** Index of the first of `entries`. */
+  /** The index of the first element of `entries`. */
   readonly first: number;
   readonly entries: readonly EntryPlace[];
-  /** The term of the entry before the first one, if the log still has it. */
+  /** The term of the entry before the first one, if the log still has that entry. */
   readonly termBefore: number | undefined;
   /** Why the log ends early. */
   readonly flaw: Flaw | undefined;
@@ -40,8 +40,8 @@ export interface RaftLog {
 const FILE_NAME = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/;
 
 /**
- * @param applied the entries after this index are wanted
- * @returns a sentence if there is no log that can be read
+ * @param applied only the entries after this index are returned
+ * @returns an error message if there is no readable log
  */
 export async function readRaftLog(folder: string, applied: number, signal: AbortSignal): Promise<RaftLog | string> {
   const files = logFiles(await readdir(folder).catch(() => []));
@@ -81,7 +81,7 @@ export async function readRaftLog(folder: string, applied: number, signal: Abort
 interface LogFile {
   readonly name: string;
   readonly sequence: number;
-  /** Index of the first entry that it can hold. */
+  /** The index of the first entry that the file can hold. */
   readonly index: number;
 }
 
@@ -138,7 +138,7 @@ class Log {
   #takeSnapshot(point: LogPoint): void {
     if (point.index === this.#applied) this.#termBefore = point.term;
     if (point.index > this.#snapshot.index) this.#snapshot = point;
-    // The leader sent it, because this member was too far behind. The log continues after it.
+    // The leader sent this snapshot because the member was too far behind. The log continues after it.
     if (point.index > this.#last.index) {
       this.#last = point;
       this.#entries.length = 0;

@@ -1,4 +1,4 @@
-/** Reads the data of a member for a restore. */
+/** Reads a member's data for a restore. */
 import { join } from 'node:path';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { scratchFolder } from '../../config/scratch-folder.ts';
@@ -18,13 +18,13 @@ import { makeScratchMember, membersIn, putMembersBack } from './scratch-member.t
 export interface Reading {
   /** The data directory. */
   readonly path: string;
-  /** For a copy of the database. */
+  /** The directory in which the database copy is created. */
   readonly folder: string;
-  /** Read the whole database first. Only a restore does that anyway. */
+  /** Scan the entire database first. A restore does that anyway, but other commands do not. */
   readonly examined?: true | undefined;
 }
 
-/** The database of the member, after an etcd has applied the rest of its log to a copy. */
+/** Reads the member's database after etcd has applied the rest of the Raft log to a copy. */
 export async function readApplied(
   directory: DataDirectory & { readonly log: RaftLog },
   { etcd, order, base }: { readonly etcd: EtcdProgram; readonly order: Reading; readonly base: RestoreSource | undefined },
@@ -39,7 +39,7 @@ export async function readApplied(
   try {
     const dataDir = join(scratch.path, 'data');
     const database = directory.database ?? (await writeBase(base!, join(scratch.path, 'base.db'), signal));
-    const message = `etcd ${etcd.version} applies the last ${log.entries.length} entries of the log of ${path}`;
+    const message = `etcd ${etcd.version} is applying the last ${log.entries.length} Raft log entries from ${path}`;
     progress({ step: 'build', message });
     const point = { index: BigInt(applied.index), term: BigInt(applied.term) };
     const copy = await makeScratchMember({ dataDir, database, applied: point, log, minor: etcd.minor, signal });
@@ -84,7 +84,7 @@ export async function readFile(
   const snapshot = await openSnapshotFile(file, { identities: undefined, signal, progress, scratchFolder: scratchFolder(config) });
   try {
     if (examined === true) {
-      progress({ step: 'check', message: `checking the database of ${name}` });
+      progress({ step: 'check', message: `checking the database in ${name}` });
       const { length: size } = await openBolt(snapshot.file, signal);
       const access = { size, read: (offset: number, length: number) => snapshot.file.read(offset, length, signal) };
       await examineFile(access, { scratchFolder: scratchFolder(config), encrypted: false, signal });

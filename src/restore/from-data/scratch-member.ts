@@ -1,13 +1,15 @@
 /**
- * Makes a data directory on which an etcd applies the rest of a log, and does nothing else.
+ * Creates a data directory on which etcd applies the rest of a Raft log and does nothing else.
  *
- * Its log begins where the database ends, and has all entries as committed. So etcd applies them when it starts, in its
- * own way: transactions, leases, users and permissions. Its cluster has new ids and a second member that does not exist.
- * Without that one there is no leader, so no lease expires meanwhile, and nothing is written. Its sockets are in the folder, so it
- * neither reaches the members of the old cluster nor is reached by anyone else.
+ * The log starts where the database ends, and all of its entries are marked as committed. etcd therefore applies them
+ * on startup with its own logic for transactions, leases, users and permissions. The scratch cluster has new IDs and a
+ * second member that does not exist. Without that member no leader is elected, so no lease expires and nothing new is
+ * written. The sockets are in the scratch directory, so this etcd cannot reach the members of the old cluster, and no
+ * client can reach it.
  *
- * `--force-new-cluster` would not do: it first drops the entries above the recorded commit index, then becomes the leader, and
- * connects to the old members until it has removed them (server/etcdserver/bootstrap.go, in 3.4 and 3.5 raft.go).
+ * `--force-new-cluster` is not suitable: it first drops the entries above the recorded commit index, then becomes the
+ * leader, and connects to the old members until it has removed them (server/etcdserver/bootstrap.go, in 3.4 and 3.5
+ * raft.go).
  */
 import { constants } from 'node:fs';
 import { copyFile, mkdir, open, writeFile } from 'node:fs/promises';
@@ -28,7 +30,7 @@ import type { EtcdMinor, NewCluster } from '../types.ts';
 import { dataEntry, emptyEntry } from './entry.ts';
 import type { EntryPlace, RaftLog } from './raft-log.ts';
 
-/** Names of sockets in the folder in which etcd is started. */
+/** The socket names are relative to the working directory of etcd. */
 export const PEER_SOCKET = 'unix://peer:1';
 export const CLIENT_SOCKET = 'unix://client:1';
 
@@ -42,17 +44,17 @@ export const SCRATCH_CLUSTER: NewCluster = {
 };
 
 /**
- * etcd commits its database when it writes a snapshot, and with `--snapshot-count=1` it does so after any two entries. The empty ones make
- * sure that two follow the last real one.
+ * etcd commits its database when it writes a snapshot, and with `--snapshot-count=1` it does so after any two entries.
+ * The empty entries ensure that two follow the last real entry.
  */
 const EMPTY_ENTRIES = 2;
 const WRITE_BYTES = 2 ** 20;
 
 export interface ScratchRequest {
   readonly dataDir: string;
-  /** It is copied. */
+  /** The database file to copy. */
   readonly database: string;
-  /** The raft index up to which the database has applied the log. */
+  /** The Raft position up to which the log is applied to the database. */
   readonly applied: LogPosition;
   readonly log: RaftLog;
   readonly minor: EtcdMinor;
@@ -93,12 +95,12 @@ async function editMembers(path: string, { index }: LogPosition, signal: AbortSi
   }
 }
 
-/** A restore replaces the members anyway, but people and plans look at the old ones. */
+/** A restore replaces the membership anyway, but operators and plans refer to the original members. */
 export async function putMembersBack(path: string, members: readonly SmallBucket[], signal: AbortSignal): Promise<void> {
   const file = await openDatabaseFile(path);
   try {
     const { bytes } = await editBuckets(file.access(file.size), members, file, signal);
-    // A file that is longer than its database is as etcd leaves it.
+    // A file may be longer than its database, as it is when etcd writes it.
     if (bytes > file.size) await file.truncate(bytes);
     await file.finish();
   } catch (error) {
@@ -158,7 +160,7 @@ async function writeLog(path: string, { applied, log, minor, signal }: Omit<Scra
   }
 }
 
-/** Entries follow each other in few files. */
+/** Keeps one file open at a time, because the entries are consecutive and span few files. */
 class EntryReader {
   #path: string | undefined;
   #file: OpenFile | undefined;
@@ -171,7 +173,7 @@ class EntryReader {
       this.#ahead = readAhead(this.#file);
       this.#path = path;
     }
-    // The reader uses its buffer again.
+    // The reader reuses its buffer.
     return Buffer.from(await this.#ahead!.read(at, bytes, signal));
   }
 

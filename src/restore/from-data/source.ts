@@ -1,6 +1,6 @@
 /**
- * The data of a member that no longer runs, as the source of a restore: its database, and all that its log still has. The directory
- * is only read.
+ * Provides the data directory of a stopped member as a restore source: its database, plus every entry that its Raft log
+ * still has. The directory is never modified.
  */
 import { createHash } from 'node:crypto';
 import { WardenError } from '../../errors.ts';
@@ -20,35 +20,35 @@ import type { RaftLog } from './raft-log.ts';
 import { readApplied, readFile, type Reading } from './read.ts';
 
 export interface DataDirOrder extends Reading {
-  /** The directory of `--wal-dir`, if etcd had one. */
+  /** The `--wal-dir` directory, if etcd used one. */
   readonly walDir: string | undefined;
-  /** The etcd that applies the log; undefined = the one on the PATH. */
+  /** The etcd binary that applies the log. Defaults to the one on the PATH. */
   readonly etcd: string | undefined;
-  /** Id of a backup to use instead of the database. */
+  /** The ID of a backup to use instead of the database. */
   readonly onto?: string | undefined;
-  /** Only a plan is made: an etcd may still run on the directory. */
+  /** Only a plan is being created, so etcd may still be running on the directory. */
   readonly planned: boolean;
 }
 
 export interface DataDirSource extends RestoreSource {
   readonly summary: SnapshotSummary;
   readonly directory: DataDirectory;
-  /** The process that writes to the directory now. */
+  /** The process that is currently writing to the directory. */
   readonly usedBy: UsingProcess | undefined;
-  /** Why no etcd can apply the log. */
+  /** Why no etcd binary can apply the log. */
   readonly noEtcd: string | undefined;
   readonly notes: readonly string[];
 }
 
 const IN_USE_TIMEOUT_MS = 30_000;
 
-/** A backup that takes the place of a damaged database. */
+/** A backup that replaces a damaged database. */
 export interface BaseBackup {
   readonly source: RestoreSource;
   readonly summary: SnapshotSummary;
 }
 
-/** @throws WardenError `refused` if a process uses the directory, and the errors of {@link lookAtDataDir} */
+/** @throws WardenError `refused` if a process is using the directory, and the errors of {@link lookAtDataDir} */
 export async function sourceOfDataDir(order: DataDirOrder, context: SourceContext, base?: BaseBackup): Promise<DataDirSource> {
   const { path, walDir } = order;
   const { signal } = context;
@@ -56,7 +56,7 @@ export async function sourceOfDataDir(order: DataDirOrder, context: SourceContex
   if (usedBy !== undefined && !order.planned)
     throw refused(
       `${path} is in use: ${usedBy.description}`,
-      'take a backup of that member first, as a safety copy: `etcd-warden backup`. Then stop its etcd, and repeat this command',
+      'first back up that member as a safety copy: `etcd-warden backup`. Then stop etcd on that member and rerun this command',
     );
   const directory =
     base === undefined
@@ -68,7 +68,7 @@ export async function sourceOfDataDir(order: DataDirOrder, context: SourceContex
   if (log === undefined) throw withoutLog(directory);
   if (base !== undefined) requireContinued(base.source, directory, log);
   const waiting = log.entries.length;
-  // When the plan is followed, the log can have more entries.
+  // By the time the plan is run, the log may have more entries.
   const program = waiting === 0 && !order.planned ? undefined : await programFor(order.etcd, releaseOf(summary.head), signal);
   const noEtcd = typeof program === 'string' ? program : undefined;
   const etcd = typeof program === 'string' || waiting === 0 ? undefined : program;
@@ -77,7 +77,7 @@ export async function sourceOfDataDir(order: DataDirOrder, context: SourceContex
   return {
     name: order.planned ? SAVED_DATA : path,
     backup: undefined,
-    // Copies of one directory make one cluster, but not a copy of which only a part can be used.
+    // Copies of the same directory restore to the same cluster, unless a copy is only partly usable.
     identity: createHash('sha256').update(JSON.stringify(parts)).digest('hex'),
     databaseBytes,
     proof: undefined,
@@ -88,12 +88,12 @@ export async function sourceOfDataDir(order: DataDirOrder, context: SourceContex
     usedBy,
     noEtcd,
     notes: [
-      `${path} belongs to ${ownerText(log)}, whose log ends at entry ${log.last.index} of term ${log.last.term}`,
+      `${path} belongs to ${ownerText(log)}, whose Raft log ends at entry ${log.last.index} of term ${log.last.term}`,
       ...directory.doubts,
       ...(noEtcd === undefined || waiting === 0 || order.planned
         ? []
         : [
-            `THE LAST ${waiting} ENTRIES OF THE LOG ARE MISSING, because ${noEtcd}. They can be writes that clients rely on. To restore them too, name an etcd ${releaseOf(summary.head)} with --etcd`,
+            `THE LAST ${waiting} RAFT LOG ENTRIES ARE MISSING, because ${noEtcd}. They may be writes that clients rely on. To restore them too, specify an etcd ${releaseOf(summary.head)} binary with --etcd`,
           ]),
     ],
     readInto(sink, own) {
@@ -113,8 +113,8 @@ export async function sourceOfDataDir(order: DataDirOrder, context: SourceContex
 
 function withOnto(error: unknown): unknown {
   if (!(error instanceof WardenError) || !provesDamage(error.code)) return error;
-  return new WardenError(error.code, `the database of the member is damaged: ${error.message}`, {
-    hint: 'its log can still bring a backup up to date: repeat the command with --onto and the id of the newest backup (`etcd-warden list`)',
+  return new WardenError(error.code, `the member's database is damaged: ${error.message}`, {
+    hint: "the member's Raft log can still bring a backup up to date: rerun the command with --onto and the ID of the newest backup (`etcd-warden list`)",
     cause: error,
   });
 }
@@ -123,18 +123,18 @@ function requireContinued({ name, backup }: RestoreSource, { path, applied }: Da
   const { clusterId = '' } = backup?.manifest ?? {};
   if (clusterId !== hex(log.clusterId))
     throw refused(
-      `${path} belongs to cluster ${hex(log.clusterId)}, and ${name} to cluster ${clusterId}`,
-      'use a backup of the same cluster, or the backup alone',
+      `${path} belongs to cluster ${hex(log.clusterId)}, but ${name} belongs to cluster ${clusterId}`,
+      'use a backup of the same cluster, or restore the backup alone',
     );
   if (log.last.index < applied.index)
-    throw refused(`the log in ${path} ends before ${name}, so it has nothing to add`, `restore ${name} alone`);
+    throw refused(`the Raft log in ${path} ends before ${name}, so it has nothing to add`, `restore ${name} alone`);
 }
 
-/** If the log has a directory of its own, the newest writes would be lost without a word. */
+/** Refuses the restore, because the latest writes would be lost silently if the log is in a separate directory. */
 function withoutLog({ path, database, doubts }: DataDirectory): WardenError {
   return refused(
     doubts.at(-1)!,
-    `if that etcd had --wal-dir, name the directory with --from-wal-dir. Otherwise restore ${database === undefined ? 'the backup alone' : `its database alone (\`${command('etcd-warden', 'restore', database)}\`)`}, or what \`etcd-warden restore --latest --plan\` finds. Nothing was changed in ${path}`,
+    `if etcd ran with --wal-dir, specify that directory with --from-wal-dir. Otherwise restore ${database === undefined ? 'the backup alone' : `the database alone (\`${command('etcd-warden', 'restore', database)}\`)`}, or what \`etcd-warden restore --latest --plan\` finds. Nothing was changed in ${path}`,
   );
 }
 
@@ -142,12 +142,12 @@ function userOf(paths: readonly string[], signal: AbortSignal): Promise<UsingPro
   return identifyProcessUsing(paths, AbortSignal.any([signal, AbortSignal.timeout(IN_USE_TIMEOUT_MS)]));
 }
 
-/** @returns a sentence if there is no etcd of the release that wrote the data */
+/** @returns an error message if there is no etcd binary of the release that wrote the data */
 async function programFor(configured: string | undefined, release: string, signal: AbortSignal): Promise<EtcdProgram | string> {
   const found = await findEtcd(configured, signal);
   if (typeof found === 'string') return found;
   const written = /^3\.\d+/.exec(release)?.[0] ?? release;
-  // During an upgrade, the data names the older release until all members have the newer one.
+  // During an upgrade, the data records the older release until all members run the newer one.
   const step = Number(found.minor.slice(2)) - Number(written.slice(2));
-  return step === 0 || step === 1 ? found : `etcd ${written} wrote the data, and ${found.path} is etcd ${found.version}`;
+  return step === 0 || step === 1 ? found : `etcd ${written} wrote the data, but ${found.path} is etcd ${found.version}`;
 }

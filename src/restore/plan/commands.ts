@@ -1,4 +1,4 @@
-/** The commands for one member: copy the backup, restore it with etcd-warden, or restore it with etcdutl. */
+/** Builds the commands for one member: copy the backup, restore it with etcd-warden, or restore it with etcdutl. */
 import { dirname } from 'node:path';
 import type { NewMember } from '../../etcd/types.ts';
 import { initialClusterOf } from '../identity.ts';
@@ -6,17 +6,17 @@ import { quote } from '../../quote.ts';
 import { command, hostOf, ssh } from './shell.ts';
 import type { EtcdutlWay, PlanInput, PlanTarget } from './types.ts';
 
-/** Folder for copies on other machines. Unlike /tmp, it is on a disk on every system. */
+/** The staging directory for copies on other hosts. Unlike /tmp, it is disk-backed on every system. */
 export const CARRIED = '/var/tmp/etcd-warden-restore';
 
-/** Creates the folder so that only its owner can read the files. */
+/** Creates the staging directory so that only its owner can read the files. */
 export const MAKE_CARRIED = `umask 077 && mkdir -p ${CARRIED}`;
 
 export function mustBeCarried({ source }: PlanInput): boolean {
   return source.kind === 'file' || (source.stores.length > 0 && source.stores.every(({ local }) => local));
 }
 
-/** Copies the stored files, so an encrypted backup stays encrypted. */
+/** Copies the stored objects as they are, so an encrypted backup stays encrypted. */
 export function fetchCommands(input: PlanInput, member: NewMember, target: PlanTarget): string[] {
   if (target.here === true || !mustBeCarried(input)) return [];
   const { source } = input;
@@ -27,7 +27,7 @@ export function fetchCommands(input: PlanInput, member: NewMember, target: PlanT
   return [`${command('tar', '-C', address, '-cf', '-', ...objects)} | ${ssh(host, `${MAKE_CARRIED} && tar -C ${CARRIED} -xf -`)}`];
 }
 
-/** The words of `etcd-warden restore`. Only the member, its directories and the source may differ between machines. */
+/** Builds the argv of `etcd-warden restore`. Only the member, its directories and the source may differ between hosts. */
 export function restoreWords(
   input: PlanInput,
   places: Pick<PlanTarget, 'dataDir' | 'walDir'> & {
@@ -93,26 +93,29 @@ export function etcdutlWay(input: PlanInput, member: NewMember, target: PlanTarg
       ...ownerCommands(input, target),
     ],
     notes: [
-      'run the first command on a machine with etcd-warden, and the others on the machine of the member',
+      "run the first command on a host that has etcd-warden, and the remaining commands on the member's host",
       ...(source.alarms.includes('NOSPACE')
-        ? ['etcdutl keeps the NOSPACE alarm of the backup: when the cluster is up, run `etcdctl alarm disarm`']
+        ? ['etcdutl keeps the NOSPACE alarm from the backup: once the cluster is up, run `etcdctl alarm disarm`']
         : []),
       ...(minor === '3.4'
         ? [
-            'etcdctl 3.4 leaves the members of the old cluster in the database, and etcd 3.6 finds them there after upgrades. etcd-warden removes them',
+            'etcdctl 3.4 leaves the members of the old cluster in the database, where etcd 3.6 finds them after an upgrade. A restore with etcd-warden removes them',
           ]
         : []),
     ],
   };
 }
 
-/** etcd often runs as its own user, and etcdutl creates files of the user who runs it. As `ownerOf` in restore/directory/owner.ts. */
+/**
+ * etcd often runs as its own user, but the files that etcdutl creates belong to the user who runs it. Mirrors `ownerOf`
+ * in restore/directory/owner.ts.
+ */
 function ownerCommands({ owner, platform, unit = 'etcd', time }: PlanInput, { dataDir, walDir }: PlanTarget): string[] {
   const made = [dataDir, ...(walDir === undefined ? [] : [walDir])].map((path) => quote(path)).join(' ');
   if (owner !== undefined) return [`chown -R ${quote(owner)} ${made}`];
   const away = quote(awayName(dataDir, time));
   const like = `[ ! -e ${away} ] || chown -R --reference=${away} ${made}`;
-  // With an empty name, chown changes nothing: the unit runs as root.
+  // If the unit runs as root, the user name is empty and chown changes nothing.
   if (platform === 'systemd')
     return [like, `[ -e ${away} ] || chown -R "$(systemctl show --property=User --value ${quote(unit)}):" ${made}`];
   // A static pod runs as root.
@@ -120,7 +123,7 @@ function ownerCommands({ owner, platform, unit = 'etcd', time }: PlanInput, { da
   return [like, `[ -e ${away} ] || [ "$(id -u)" != 0 ] || chown -R --reference=${quote(dirname(dataDir))} ${made}`];
 }
 
-/** The name that `--replace` gives to a directory that is moved away. */
+/** Returns the name to which `--replace` renames an existing directory. */
 export function awayName(path: string, time: string): string {
   return `${path}.before-restore-${time.replaceAll(/[-:.]/gu, '')}`;
 }
@@ -133,7 +136,7 @@ function carriedFile(path: string): string {
   return `${CARRIED}/${path.slice(path.lastIndexOf('/') + 1)}`;
 }
 
-/** Other machines have neither the configuration nor the stores of this one, but they need the identity. */
+/** Other hosts have neither this host's configuration nor its stores, but they need the identity. */
 function carriedFlags({ source, sourceFlags }: PlanInput): string[] {
   const at = sourceFlags.indexOf('--identity-file');
   return [
@@ -154,9 +157,9 @@ function contentWords({ revision, only, without, defragmented, bump }: PlanInput
 }
 
 function whyNotEtcdutl({ content, source }: PlanInput): string | undefined {
-  if (content.revision !== undefined) return 'etcdutl restores only the newest revision of a snapshot';
-  if (content.only.length > 0 || content.without.length > 0) return 'etcdutl restores all keys';
+  if (content.revision !== undefined) return 'etcdutl can restore only the newest revision of a snapshot';
+  if (content.only.length > 0 || content.without.length > 0) return 'etcdutl always restores all keys';
   if (content.bump === 'none' || (content.bump === 'auto' && source.kubernetes === false)) return undefined;
-  const when = content.bump === 'auto' && source.kubernetes === undefined ? ' if the backup has keys of Kubernetes' : '';
-  return `the restore raises revisions${when}, and for that etcdutl adds a record that the other members do not have`;
+  const when = content.bump === 'auto' && source.kubernetes === undefined ? ' if the backup contains Kubernetes keys' : '';
+  return `the restore bumps revisions${when}, and to do that etcdutl adds a record that the other members do not have`;
 }

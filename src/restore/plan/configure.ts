@@ -1,4 +1,4 @@
-/** The settings with which the restored members must start. What all of them share is printed once. */
+/** Builds the steps that list the settings with which the restored members must start. Settings that all members share are printed once. */
 import { PARKED } from '../../platform/static-pods.ts';
 import { variableOf } from '../../platform/settings.ts';
 import { assignment, quote } from '../../quote.ts';
@@ -16,7 +16,7 @@ const FORMS: Readonly<Record<NonNullable<PlanInput['form']>, (setting: Pair) => 
 const COMMON = {
   name: 'configure',
   title: 'check that etcd starts with these settings',
-  why: 'etcd reads the initial-* settings only if it does not find the restored directory. With `existing`, it then copies the data from the others, or does not start. With `new`, it would serve an empty database without any error',
+  why: 'etcd reads the initial-* settings only if it does not find the restored data directory. In that case, with `existing` it copies the data from the other members or fails to start. With `new` it would serve an empty database without any error',
 };
 
 export function configureSteps(input: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
@@ -26,7 +26,7 @@ export function configureSteps(input: PlanInput, members: readonly MemberPlan[])
       step({
         ...COMMON,
         where: MEMBERS,
-        notes: ['the commands of the next step have them. If a unit or a script starts etcd, write them there'],
+        notes: ['the commands in the next step include these settings. If a systemd unit or a script starts etcd, set them there'],
       }),
     ];
   const manifest = platform === 'kubeadm';
@@ -35,14 +35,16 @@ export function configureSteps(input: PlanInput, members: readonly MemberPlan[])
   const isShared = ([name, value]: Pair): boolean =>
     members.length > 1 && all.every(({ pairs }) => pairs.some((other) => other[0] === name && other[1] === value));
   const intro = manifest
-    ? `the command prints the present lines of ${PARKED}/etcd.yaml. Under \`command\`, each line below must be there once; keep the other lines. The hostPath of etcd-data must be the data directory`
+    ? `the command prints the current settings in ${PARKED}/etcd.yaml. Each line below must appear exactly once under \`command\`; keep the other lines. The hostPath of the etcd-data volume must be the data directory`
     : form === 'file'
-      ? 'with a configuration file, etcd ignores variables and most flags'
-      : 'etcd refuses a setting that is both a flag and a variable, such as --name and ETCD_NAME';
+      ? 'with a configuration file, etcd ignores environment variables and most flags'
+      : 'etcd rejects a setting that is given as both a flag and an environment variable, such as --name and ETCD_NAME';
   const commands = manifest ? [`grep -nE -- '--(name|data-dir|wal-dir|initial-[a-z-]+)=|path: ' ${PARKED}/etcd.yaml`] : [];
   const lines = (sentence: string, pairs: readonly Pair[]): string => [sentence, ...pairs.map(write)].join('\n');
-  const where = settings === undefined ? 'set' : `in ${settings}, which the unit of this machine reads`;
-  const first = manifest ? 'these lines must be there' : `these must be ${where}; keep the others, such as certificates and quota`;
+  const where = settings === undefined ? 'set' : `set in ${settings}, which the systemd unit on this host reads`;
+  const first = manifest
+    ? 'the manifest must contain these lines'
+    : `these settings must be ${where}; keep all other settings, such as certificates and the quota`;
   const [only] = all;
   if (all.length === 1 && only !== undefined)
     return [step({ ...COMMON, where: whereOf(only.member), member: only.member.name, commands, notes: [intro, lines(first, only.pairs)] })];
@@ -55,7 +57,7 @@ export function configureSteps(input: PlanInput, members: readonly MemberPlan[])
         member: member.name,
         notes: [
           lines(
-            'and these',
+            'also, for this member',
             pairs.filter((pair) => !isShared(pair)),
           ),
         ],
@@ -64,7 +66,7 @@ export function configureSteps(input: PlanInput, members: readonly MemberPlan[])
   ];
 }
 
-/** The URLs to listen on are right in the old manifest, or are those of the machine. */
+/** The listen URLs are left out: they are either correct in the existing manifest or specific to the host. */
 const IN_MANIFEST = /^(?:name|data-dir|wal-dir|initial-)/u;
 
 function manifestLine([name, value]: Pair): string {

@@ -1,4 +1,4 @@
-/** Plans each member: its addresses and commands, and the settings of its etcd. */
+/** Plans each member: its addresses, its commands and its etcd settings. */
 import type { NewMember } from '../../etcd/types.ts';
 import { writtenSettings } from '../../platform/settings.ts';
 import { initialClusterOf } from '../identity.ts';
@@ -36,10 +36,10 @@ function memberPlan(input: PlanInput, member: NewMember, target: PlanTarget): Me
 }
 
 /**
- * etcd reads the `initial-*` settings only if it finds no WAL, that is, if the directory is empty or the wrong one.
- * With `new` and this token, it then makes an empty member with the ids that the others expect. They accept it, and never
- * send it the data (tried on 3.4 to 3.7: revision 2 beside 12, without any error). With `existing` the member
- * copies the data from the others, or does not start.
+ * etcd reads the `initial-*` settings only if it finds no WAL, that is, if the data directory is empty or the wrong
+ * one. With `new` and this token, it then creates an empty member with the IDs that the other members expect. They
+ * accept that member and never send it the data (tested on 3.4 to 3.7: revision 2 next to revision 12, without any
+ * error). With `existing`, the member either copies the data from the other members or fails to start.
  */
 function etcdSettings(
   { cluster }: PlanInput,
@@ -61,12 +61,15 @@ function etcdSettings(
   ];
 }
 
-/** Falls back to the endpoints of the configuration, and then to a guess. */
+/** Falls back to the configured endpoints, and then to a guess. */
 function clientUrlsOf(input: PlanInput, { member, clientUrls }: PlanTarget): readonly string[] {
   return clientUrls ?? knownClientUrls(input, member) ?? guessedClientUrls(input, member);
 }
 
-/** As a rule, clients use the port before that of the peers. Members on one host must not get the same, nor the port of another one's peers. */
+/**
+ * By convention, the client port is one below the peer port. Members on the same host must not get the same client
+ * port, or another member's peer port.
+ */
 function guessedClientUrls({ cluster }: PlanInput, wanted: string): readonly string[] {
   const places = cluster.members.flatMap(({ name, peerUrls }) => {
     const [, before, port] = /^(.*):(\d+)$/u.exec(peerUrls[0] ?? '') ?? [];
@@ -85,7 +88,7 @@ function guessedClientUrls({ cluster }: PlanInput, wanted: string): readonly str
   return [];
 }
 
-/** @returns the configured endpoints at the member's host; undefined when there are none, or several members share the host */
+/** @returns the configured endpoints on the member's host; undefined if there are none, or if several members share the host */
 export function knownClientUrls(input: PlanInput, member: string): readonly string[] | undefined {
   const hosts = urlsOf(input, member).map(hostOf);
   const shared = input.cluster.members.some(({ name, peerUrls }) => name !== member && peerUrls.some((url) => hosts.includes(hostOf(url))));
@@ -97,7 +100,7 @@ function urlsOf({ cluster }: PlanInput, member: string): readonly string[] {
   return cluster.members.find(({ name }) => name === member)?.peerUrls ?? [];
 }
 
-/** etcd listens only on addresses, not on host names. */
+/** etcd can listen only on IP addresses, not on host names. */
 function listen(urls: readonly string[]): string {
   const addresses = urls.map((url) => {
     const host = hostOf(url);

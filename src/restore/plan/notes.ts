@@ -1,4 +1,4 @@
-/** The warnings before the first step, and the list of things that no snapshot has. */
+/** Builds the warnings shown before the first step, and the list of what a snapshot does not contain. */
 import { formatBytes } from '../../config/units.ts';
 import { areLocal } from '../../etcd/peer-urls.ts';
 import { faultsInWords, needsInWords } from '../../kubernetes/encryption/words.ts';
@@ -7,8 +7,8 @@ import { knownClientUrls } from './members.ts';
 import { command } from './shell.ts';
 import type { PlanInput, RestorePlan } from './types.ts';
 
-/** Also shown after a restore, which prints the settings of etcd without the other warnings. */
-export const GUESSED_CLIENTS = 'the client URLs are a guess, beside the ports of the peers: change them if needed';
+/** This warning is also shown after a restore, which prints the etcd settings without the other warnings. */
+export const GUESSED_CLIENTS = 'the client URLs are guessed from the peer ports: change them if needed';
 
 export function warnings(input: PlanInput): string[] {
   const { source, cluster, targets, platform, minor } = input;
@@ -22,31 +22,37 @@ export function warnings(input: PlanInput): string[] {
     [source.suspect !== undefined, `the backup is suspect: ${source.suspect}`],
     [
       source.alarms.includes('CORRUPT'),
-      'CORRUPT was armed when the backup was taken: one member had different data, perhaps the member of this backup',
+      'the CORRUPT alarm was active when the backup was taken: one member had different data, possibly the member that this backup came from',
     ],
     [
       source.alarms.includes('NOSPACE') && native,
-      `NOSPACE was armed when the backup was taken. The restore leaves the alarm out. The database has ${formatBytes(source.databaseBytes)}: if that is near the quota, compact and defragment it soon, or raise the quota`,
+      `the NOSPACE alarm was active when the backup was taken. The restore clears the alarm. The database size is ${formatBytes(source.databaseBytes)}: if that is close to the quota, compact and defragment soon, or increase the quota`,
     ],
     ...faultsInWords(source.apiServer ?? {}).map(
       (fault) => [true, `when the backup was taken, an encryption key was missing: ${fault}`] as const,
     ),
-    [(gapMs(input) ?? 0) > 0, 'the backup is older than the requested time, and lacks all later changes'],
-    [source.encrypted, 'the backup is encrypted: every machine that restores needs the identity. The data directories are not encrypted'],
-    [source.auth === true, 'the backup has users, roles and passwords: after the restore, log in with the passwords of that time'],
+    [(gapMs(input) ?? 0) > 0, 'the backup is older than the requested time, and is missing all later changes'],
+    [
+      source.encrypted,
+      'the backup is encrypted: every host that runs a restore needs the identity. The restored data directories are not encrypted',
+    ],
+    [
+      source.auth === true,
+      'the backup contains users, roles and passwords: after the restore, authenticate with the passwords from the time of the backup',
+    ],
     [
       native && members.every(({ peerUrls }) => areLocal(peerUrls)),
-      'no other machine can reach these members: for a cluster on several machines, name them with --initial-cluster',
+      'these members are not reachable from other hosts: for a cluster on several hosts, list the members with --initial-cluster',
     ],
     [
       native && members.length % 2 === 0,
-      `a cluster of ${members.length} members survives the loss of ${Math.ceil(members.length / 2) - 1}, like one of ${members.length - 1}: use an odd number`,
+      `a cluster of ${members.length} members survives the loss of ${Math.ceil(members.length / 2) - 1}, the same as a cluster of ${members.length - 1}: use an odd number of members`,
     ],
-    [isMoved && https, 'the peer certificates must be valid for the hosts of these peer URLs, and signed by one CA'],
+    [isMoved && https, 'the peer certificates must be valid for the hosts of these peer URLs, and signed by the same CA'],
     [isMoved && guessed, GUESSED_CLIENTS],
     [
       platform !== 'statefulset' && targets.length > 1 && targets.some(({ here }) => here !== true),
-      `the plan assumes that the other machines are like this one (${platform}${native ? `, etcd ${minor}` : ''})`,
+      `the plan assumes that the other hosts are set up like this one (${platform}${native ? `, etcd ${minor}` : ''})`,
     ],
   ];
   return all.flatMap(([applies, sentence]) => (applies ? [sentence] : []));
@@ -61,22 +67,22 @@ export function notInSnapshot(input: PlanInput): RestorePlan['notInSnapshot'] {
   return [...storedFiles(input), ...neededKeys(input.source), ...neededFiles(input)];
 }
 
-/** The backup has tried them. Without these keys, the API server starts and cannot read the encrypted objects. */
+/** The keys were tested when the backup was taken. Without them, the API server starts but cannot read the encrypted objects. */
 function neededKeys({ apiServer: needs }: PlanInput['source']): RestorePlan['notInSnapshot'] {
   if (needs?.keys === undefined) return [];
   const { configuration, untried } = needs;
-  const what = `the encryption keys of the API server: ${needsInWords(needs).join('; ')}`;
-  if (configuration === undefined) return [{ what, where: untried ?? 'in its KMS' }];
+  const what = `the API server encryption keys: ${needsInWords(needs).join('; ')}`;
+  if (configuration === undefined) return [{ what, where: untried ?? "in the API server's KMS" }];
   const { host, path, stored } = configuration;
   return [
-    { what, where: stored === 'yes' ? `${path}, among the files stored beside this backup` : `${path} on ${host}; the backup has no copy` },
+    { what, where: stored === 'yes' ? `${path}, among the files stored with this backup` : `${path} on ${host}; the backup has no copy` },
   ];
 }
 
-/** The files that `backup.files` has stored beside the snapshot come back with one command. */
+/** The files that `backup.files` stored with the snapshot can be retrieved with one command. */
 function storedFiles({ source: { files, name }, sourceFlags }: PlanInput): RestorePlan['notInSnapshot'] {
   if (files === undefined) return [];
-  const what = `stored beside this backup: ${files.count} files and folders of ${files.host}, from ${files.paths.join(', ')}`;
+  const what = `stored with this backup: ${files.count} files and directories from ${files.host}, under ${files.paths.join(', ')}`;
   return [{ what, where: command('etcd-warden', 'export', name, '--files', './machine', ...sourceFlags) }];
 }
 
@@ -90,14 +96,14 @@ function neededFiles({ platform, source }: PlanInput): RestorePlan['notInSnapsho
       ? []
       : [
           {
-            what: 'the CAs and service account keys of Kubernetes: with other ones, the cluster rejects all nodes and tokens',
+            what: 'the Kubernetes CAs and service account keys: with different ones, the cluster rejects all nodes and tokens',
             where: '/etc/kubernetes/pki',
           },
           ...(source.apiServer?.keys === undefined
             ? [
                 {
-                  what: 'the encryption-provider configuration of the API server: without its keys, encrypted Secrets cannot be read',
-                  where: 'the path in --encryption-provider-config of kube-apiserver',
+                  what: "the API server's encryption provider configuration: without its keys, encrypted Secrets cannot be read",
+                  where: "the path in kube-apiserver's --encryption-provider-config flag",
                 },
               ]
             : []),

@@ -16,12 +16,12 @@ const memberOf = (plan: RestorePlan, name: string): RestorePlan['members'][numbe
   if (found === undefined) throw new Error(`no member ${name}`);
   return found;
 };
-/** Without what differs by its nature: the member's own name, places, and where the backup is read. */
+/** Removes the parts of a command that always differ between hosts: the member name and where the backup is read from. */
 const common = (line: string): string =>
   line.replace(/--member \S+/u, '').replace(/restore \S+ (--from \S+ )(--cluster \S+ )?/u, 'restore ');
 
 describe('the order of the steps', () => {
-  test('clients and every etcd stop before the first restore, and clients come back after the check', () => {
+  test('stops the clients and every etcd before the first restore, and starts the clients after the check', () => {
     expect(names(planRestore(plannedInput({ platform: 'kubeadm', source: plannedSource({ kubernetes: true }) })))).toEqual([
       'fetch',
       'stop-clients',
@@ -36,7 +36,7 @@ describe('the order of the steps', () => {
     ]);
   });
 
-  test.each(['rke2', 'k3s'] as const)('%s restores on one server by its own procedure', (platform) => {
+  test.each(['rke2', 'k3s'] as const)('%s restores on one server with its own procedure', (platform) => {
     const plan = planRestore(plannedInput({ platform }));
     expect(names(plan)).toEqual([
       'export',
@@ -53,17 +53,17 @@ describe('the order of the steps', () => {
       `${platform} server --cluster-reset --cluster-reset-restore-path=/var/tmp/etcd-warden-restore/${PLANNED_ID}.db`,
     ]);
     expect(stepOf(plan, 'move-db').commands.join('\n')).not.toContain('rm ');
-    // All the places that its refusal may come from, and what it does not see of how the service is started.
+    // The notes list every setting that can make the reset fail, and the unit settings that the reset does not read.
     const { notes } = stepOf(plan, 'reset');
     const reset = notes.join('\n');
     for (const place of [`/etc/rancher/${platform}/config.yaml.d`, '--server in the unit', `${platform.toUpperCase()}_URL`])
       expect(reset).toContain(place);
-    expect(reset).toMatch(/neither the flags nor the environment of the unit.*--data-dir/u);
+    expect(reset).toMatch(/neither the unit's flags nor its environment.*--data-dir/u);
     expect(stepOf(plan, 'restart-caches').notes.join('\n')).toContain(`delete secret NODE.node-password.${platform}, `);
   });
 });
 
-describe('every command of every platform', () => {
+describe('every command on every platform', () => {
   const inputs = PLATFORMS.flatMap((platform) =>
     [true, false, undefined].flatMap((kubernetes) =>
       [
@@ -73,7 +73,7 @@ describe('every command of every platform', () => {
     ),
   );
 
-  test('is something a shell understands', () => {
+  test('is valid shell syntax', () => {
     const lines = inputs.map(planRestore).flatMap(({ steps, members }) => [
       ...steps.flatMap(({ commands, notes }) => [
         ...commands,
@@ -90,11 +90,11 @@ describe('every command of every platform', () => {
     execFileSync('bash', ['-n'], { input: [...new Set(lines)].join('\n') });
   });
 
-  test('survives JSON', () => {
+  test('survives a JSON round trip', () => {
     for (const plan of inputs.map(planRestore)) expect(JSON.parse(JSON.stringify(plan))).toEqual(plan);
   });
 
-  test('removes no directory of etcd', () => {
+  test('never removes an etcd directory', () => {
     const removed = inputs
       .map(planRestore)
       .flatMap(({ steps }) => steps.flatMap(({ commands }) => commands.filter((line) => /\brm\b/u.test(line))));
@@ -102,8 +102,8 @@ describe('every command of every platform', () => {
   });
 });
 
-describe('the restore command of each machine', () => {
-  test('says the same on all of them but who is made there', () => {
+describe('the restore command for each host', () => {
+  test('is the same on all hosts except for the member', () => {
     const plan = planRestore(
       plannedInput({
         attempt: 2,
@@ -127,20 +127,20 @@ describe('the restore command of each machine', () => {
     for (const other of others) expect(common(other)).toBe(common(first));
   });
 
-  test('repeats a token that was given, and none that is derived', () => {
+  test('includes a token that was given, but not a derived token', () => {
     expect(planRestore(plannedInput()).members[0]?.restore).not.toContain('--initial-cluster-token');
     const given = planRestore(plannedInput({ tokenGiven: true }));
     for (const { restore } of given.members) expect(restore).toContain(`--initial-cluster-token ${given.token}`);
     expect(given.tokenFrom).toBe('given');
   });
 
-  test('replaces what stands there, and does not say so where nothing does', () => {
+  test('omits --replace if the data directory is empty', () => {
     const input = plannedInput();
     const empty = planRestore({ ...input, targets: input.targets.map((target) => ({ ...target, occupied: false })) });
     for (const { restore } of empty.members) expect(restore).not.toContain('--replace');
   });
 
-  test('is one for members of one machine whose folders differ by their names, so that the backup is read once', () => {
+  test('is a single command for members on one host whose directories differ only by member name, so the backup is read once', () => {
     const input = plannedInput();
     const here = (dataDir: (name: string) => string, walDir?: (name: string) => string): PlanStep[] =>
       planRestore({
@@ -170,29 +170,29 @@ describe('the restore command of each machine', () => {
     ).toHaveLength(3);
   });
 
-  test('names the configuration file that the other machines need', () => {
+  test('mentions the configuration file that the other hosts need', () => {
     const stores = [{ name: 'bucket', address: 's3://bucket/prefix', local: false, objects: [] }];
     const plan = planRestore(
       plannedInput({ source: plannedSource({ stores }), sourceFlags: ['--config', '/etc/w.yaml', '--cluster', 'main'] }),
     );
     expect(plan.steps.filter(({ name }) => name === 'restore').map(({ notes }) => notes)).toEqual([
       [],
-      ['that machine needs /etc/w.yaml too, or name the store with --from'],
-      ['that machine needs /etc/w.yaml too, or name the store with --from'],
+      ['that host also needs /etc/w.yaml; otherwise specify the store with --from'],
+      ['that host also needs /etc/w.yaml; otherwise specify the store with --from'],
     ]);
     expect(memberOf(plan, 'm2').restore).toContain(`restore ${PLANNED_ID} --config /etc/w.yaml --cluster main --member m2`);
   });
 });
 
-describe('how the backup gets to the others', () => {
-  test('by itself, when a store that they reach holds it', () => {
+describe('copying the backup to the other hosts', () => {
+  test('is unnecessary if they can reach a store that holds the backup', () => {
     const stores = [...plannedSource().stores, { name: 'bucket', address: 's3://bucket', local: false, objects: [] }];
     const plan = planRestore(plannedInput({ source: plannedSource({ stores }) }));
     expect(names(plan)).not.toContain('fetch');
     expect(stepOf(plan, 'clean-up').commands).toEqual(["find /var/lib -maxdepth 2 -name '*.before-restore-*'"]);
   });
 
-  test('as it is stored, so that it has its id and stays encrypted', () => {
+  test('copies the stored objects, so the backup keeps its ID and stays encrypted', () => {
     const plan = planRestore(
       plannedInput({
         source: plannedSource({ encrypted: true }),
@@ -208,10 +208,10 @@ describe('how the backup gets to the others', () => {
     expect(memberOf(plan, 'm2').restore).toContain(
       '--from /var/tmp/etcd-warden-restore --cluster main --identity-file /etc/id.txt --member m2',
     );
-    expect(plan.warnings.join('\n')).toContain('every machine that restores needs the identity');
+    expect(plan.warnings.join('\n')).toContain('every host that runs a restore needs the identity');
   });
 
-  test('without the identity, which the other machines need too', () => {
+  test('does not copy the identity, and notes that the other hosts need it', () => {
     const notes = (sourceFlags: readonly string[]): string[] =>
       planRestore(plannedInput({ source: plannedSource({ encrypted: true }), sourceFlags })).steps.flatMap(
         ({ name, member, notes: said }) => (name === 'restore' && member === 'm2' ? said : []),
@@ -220,7 +220,7 @@ describe('how the backup gets to the others', () => {
     expect(notes(['--identity-file', '/id'])).toEqual([]);
   });
 
-  test('a file keeps its name, and has a note if the machine of the member is unknown', () => {
+  test("keeps the name of a file, and adds a note if the member's host is unknown", () => {
     const input = plannedInput({
       source: plannedSource({ kind: 'file', name: '/srv/snap one.db', stores: [], cluster: undefined }),
       sourceFlags: [],
@@ -231,12 +231,12 @@ describe('how the backup gets to the others', () => {
     ]);
     expect(memberOf(plan, 'm3').restore).toMatch(/^etcd-warden restore '\/var\/tmp\/etcd-warden-restore\/snap one\.db' --member m3 /u);
     expect(stepOf(plan, 'fetch').notes).toEqual([
-      'for a member on this machine, skip this, and name /srv/snap one.db instead of the copy in its restore command',
+      'if the member is on this host, skip this step and use /srv/snap one.db instead of the copy in its restore command',
     ]);
   });
 });
 
-describe('a machine without etcd-warden', () => {
+describe('a host without etcd-warden', () => {
   const way = (changes: Partial<PlanInput>): ReturnType<typeof memberOf>['etcdutl'] =>
     memberOf(planRestore(plannedInput(changes)), 'm2').etcdutl;
   const commands = (changes: Partial<PlanInput>): readonly string[] => {
@@ -244,7 +244,7 @@ describe('a machine without etcd-warden', () => {
     return found.possible ? found.commands : [];
   };
 
-  test('makes the same member with etcdutl, told the very token', () => {
+  test('restores the same member with etcdutl, using the same token', () => {
     const { token } = planRestore(plannedInput());
     expect(commands({}).map((line) => line.replaceAll(token, 'TOKEN'))).toMatchInlineSnapshot(`
       [
@@ -257,14 +257,14 @@ describe('a machine without etcd-warden', () => {
     `);
   });
 
-  test('moves a WAL directory away as well', () => {
+  test('also moves the WAL directory aside', () => {
     const input = plannedInput();
     const found = commands({ targets: input.targets.map((target) => ({ ...target, walDir: '/wal' })) });
     expect(found).toContain('[ ! -e /wal ] || mv /wal /wal.before-restore-20261123T010000000Z');
     expect(found.join('\n')).toContain('--wal-dir=/wal');
   });
 
-  test('gives data and WAL to the user of etcd, also if there was no directory before', () => {
+  test('makes the etcd user the owner of the data and WAL directories, even if they did not exist before', () => {
     const input = plannedInput();
     const owners = (changes: Partial<PlanInput>): string =>
       commands({ targets: input.targets.map((target) => ({ ...target, walDir: '/wal' })), ...changes })
@@ -281,35 +281,39 @@ describe('a machine without etcd-warden', () => {
     expect(owners({ platform: 'plain' })).toContain('--reference=/var/lib /var/lib/etcd /wal');
   });
 
-  test('of etcd 3.4 does so with etcdctl, and is told what that leaves behind', () => {
+  test('uses etcdctl for etcd 3.4, with a note about what etcdctl leaves behind', () => {
     const found = way({ minor: '3.4' });
     expect(found.possible && found.commands[2]).toMatch(/^ETCDCTL_API=3 etcdctl snapshot restore /u);
     expect(found.possible && found.notes.join('\n')).toContain('leaves the members of the old cluster');
   });
 
-  test('has to disarm what etcdutl keeps', () => {
+  test('must disarm the alarm that etcdutl keeps', () => {
     const found = way({ source: plannedSource({ alarms: ['NOSPACE'] }) });
     expect(found.possible && found.notes.join('\n')).toContain('etcdctl alarm disarm');
   });
 
   test.each([
     ['an older revision', { content: { ...WHOLE, revision: 11000n } }, 'newest revision'],
-    ['some keys only', { content: { ...WHOLE, only: [Buffer.from('/a')] } }, 'all keys'],
+    ['only some keys', { content: { ...WHOLE, only: [Buffer.from('/a')] } }, 'all keys'],
     ['all keys but some', { content: { ...WHOLE, without: [Buffer.from('/a')] } }, 'all keys'],
-    ['raised revisions', { content: { ...WHOLE, bump: { by: 5n } } }, 'the restore raises revisions, and'],
-    ['keys of Kubernetes', { source: plannedSource({ kubernetes: true }) }, 'the restore raises revisions, and'],
-    ['unknown keys', { source: plannedSource({ kubernetes: undefined }) }, 'if the backup has keys of Kubernetes'],
+    ['with a revision bump', { content: { ...WHOLE, bump: { by: 5n } } }, 'the restore bumps revisions, and'],
+    ['Kubernetes keys', { source: plannedSource({ kubernetes: true }) }, 'the restore bumps revisions, and'],
+    [
+      'a backup that may contain Kubernetes keys',
+      { source: plannedSource({ kubernetes: undefined }) },
+      'if the backup contains Kubernetes keys',
+    ],
   ] satisfies [string, Partial<PlanInput>, string][])('cannot restore %s', (_, changes, reason) => {
     expect(way(changes)).toEqual({ possible: false, reason: expect.stringContaining(reason) });
   });
 
-  test('can restore Kubernetes where revisions shall stay', () => {
+  test('can restore Kubernetes data if revisions are not bumped', () => {
     expect(way({ content: { ...WHOLE, bump: 'none' }, source: plannedSource({ kubernetes: true }) }).possible).toBe(true);
   });
 });
 
-describe('what etcd is started with', () => {
-  test('is the same as flags and as environment', () => {
+describe('the etcd startup configuration', () => {
+  test('is the same as flags and as environment variables', () => {
     const { flags, environment } = memberOf(planRestore(plannedInput()), 'm2');
     expect(flags.map((flag) => flag.replace(/^--/u, '').split('=')[0])).toEqual(
       Object.keys(environment).map((name) =>
@@ -322,7 +326,7 @@ describe('what etcd is started with', () => {
     expect(flags.map((flag) => flag.slice(flag.indexOf('=') + 1))).toEqual(Object.values(environment));
   });
 
-  test('never says `new`: an empty directory would become an empty member that the others take for their own', () => {
+  test('never uses `new`, because an empty directory would become an empty member that the other members accept', () => {
     for (const platform of PLATFORMS)
       for (const { flags, environment } of planRestore(plannedInput({ platform })).members) {
         expect(flags).toContain('--initial-cluster-state=existing');
@@ -330,7 +334,7 @@ describe('what etcd is started with', () => {
       }
   });
 
-  test('listens on addresses: etcd binds to no name', () => {
+  test('listens on IP addresses, because etcd cannot bind to a host name', () => {
     const { flags } = memberOf(
       planRestore(plannedInput({}, 'm1=http://etcd-1.example:2380,m2=http://[2001:db8::2]:2380,m3=http://localhost:2380')),
       'm1',
@@ -346,7 +350,7 @@ describe('what etcd is started with', () => {
     ]);
   });
 
-  test('has the given client URLs, the configured endpoints, or a port beside that of the peers, with a warning', () => {
+  test('uses the given client URLs, the configured endpoints, or a port next to the peer port with a warning', () => {
     const input = plannedInput({ endpoints: ['https://10.0.0.2:4001', 'https://10.0.0.9:2379'] });
     const targets = input.targets.map((target) => (target.member === 'm1' ? { ...target, clientUrls: ['https://10.0.0.1:5000'] } : target));
     const plan = planRestore({ ...input, targets });
@@ -355,7 +359,7 @@ describe('what etcd is started with', () => {
       ['https://10.0.0.2:4001'],
       ['https://10.0.0.3:2379'],
     ]);
-    expect(plan.warnings).toContain('the client URLs are a guess, beside the ports of the peers: change them if needed');
+    expect(plan.warnings).toContain('the client URLs are guessed from the peer ports: change them if needed');
     const loopback = plannedInput(
       { endpoints: ['http://127.0.0.1:1', 'http://127.0.0.1:2'] },
       'm1=http://127.0.0.1:11,m2=http://127.0.0.1:12',
@@ -368,7 +372,7 @@ describe('what etcd is started with', () => {
       .steps.filter(({ name }) => name === 'configure')
       .map(({ member, notes }) => [member, notes.flatMap((note) => note.split('\n').slice(1))]);
 
-  test('is printed once: first what all members share, then what only one has', () => {
+  test('is printed once: first the shared settings, then those of each member', () => {
     const [shared, ...own] = configured({ platform: 'kubeadm' });
     const token = planRestore(plannedInput({ platform: 'kubeadm' })).token;
     expect(shared).toEqual([
@@ -388,7 +392,7 @@ describe('what etcd is started with', () => {
     }
   });
 
-  test('is written as this machine writes it', () => {
+  test('is written in the form that this host uses', () => {
     const first = (form: PlanInput['form']): string | undefined => configured({ form }, 'm1=http://10.0.0.1:2380')[0]?.[1][0];
     expect([undefined, 'variable', 'file'].map((form) => first(form as PlanInput['form']))).toEqual([
       '--name=m1',
@@ -399,13 +403,13 @@ describe('what etcd is started with', () => {
 });
 
 describe('stopping and starting', () => {
-  test('uses the unit that etcd has', () => {
+  test('uses the configured systemd unit', () => {
     const plan = planRestore(plannedInput({ unit: 'etcd-member' }));
     expect(stepOf(plan, 'stop-etcd').commands).toEqual(['systemctl stop etcd-member', '! systemctl is-active etcd-member']);
     expect(stepOf(plan, 'start-etcd').commands).toEqual(['systemctl start --no-block etcd-member']);
   });
 
-  test('moves static pods out of the manifests folder and waits until their containers are gone', () => {
+  test('moves static pods out of the manifests directory and waits until their containers are gone', () => {
     const plan = planRestore(plannedInput({ platform: 'kubeadm' }));
     expect(stepOf(plan, 'stop-etcd').commands).toEqual([
       'mkdir -p -m 0700 /etc/kubernetes/manifests.before-restore',
@@ -416,47 +420,47 @@ describe('stopping and starting', () => {
     expect(stepOf(plan, 'check').commands[0]).toContain('--cacert /etc/kubernetes/pki/etcd/ca.crt');
   });
 
-  test('prints the whole command line of etcd on a plain machine', () => {
+  test('prints the complete etcd command line on the plain platform', () => {
     const https = planRestore(plannedInput({ platform: 'plain' }));
     expect(stepOf(https, 'stop-etcd').commands).toEqual([]);
     const starts = https.steps.filter(({ name }) => name === 'start-etcd');
     expect(starts.map(({ member }) => member)).toEqual(['m1', 'm2', 'm3']);
     expect(starts[0]?.commands[0]).toMatch(/^etcd --name=m1 --data-dir=\/var\/lib\/etcd .*--initial-cluster-state=existing$/u);
-    expect(starts[0]?.notes).toEqual(['add the other flags of this etcd, such as those for certificates']);
+    expect(starts[0]?.notes).toEqual(['add any other flags that this member needs, such as the certificate flags']);
     const http = planRestore(plannedInput({ platform: 'plain' }, 'm1=http://10.0.0.1:2380'));
-    expect(stepOf(http, 'start-etcd').notes).toEqual(['add the other flags of this etcd']);
+    expect(stepOf(http, 'start-etcd').notes).toEqual(['add any other flags that this member needs']);
   });
 
-  test('names the API servers unless there are no keys of Kubernetes', () => {
+  test('mentions the API servers unless the backup has no Kubernetes keys', () => {
     const titles = (kubernetes: boolean | undefined): string[] => {
       const plan = planRestore(plannedInput({ source: plannedSource({ kubernetes }) }));
       return [stepOf(plan, 'stop-clients').title, stepOf(plan, 'start-clients').title];
     };
     expect(titles(true)).toEqual(['stop the API servers', 'start the API servers']);
-    expect(titles(undefined)).toEqual(['stop the clients; for Kubernetes, the API servers', 'start the API servers']);
+    expect(titles(undefined)).toEqual(['stop the clients (for Kubernetes, the API servers)', 'start the API servers']);
     expect(titles(false)).toEqual(['stop everything that writes to this cluster', 'start the clients']);
   });
 
-  test('asks with the flags that reach the members, whatever configuration file that machine has', () => {
+  test('runs the check with flags that reach the members, regardless of the configuration file on that host', () => {
     const plan = planRestore(plannedInput({ platform: 'kubeadm', accessFlags: ['--cacert', '/ca'] }));
     expect(stepOf(plan, 'check').commands).toEqual([
       'etcd-warden restore --check --endpoints https://10.0.0.1:2379,https://10.0.0.2:2379,https://10.0.0.3:2379 --record /var/lib/etcd.restore.json --cacert /ca',
     ]);
     const [configured] = stepOf(planRestore(plannedInput({ accessFlags: ['--config', '/etc/w.yaml'] })), 'check').commands;
     expect(configured).toMatch(/ --check https:.* --config \/etc\/w\.yaml$/u);
-    // In its usual place, the file needs no flag, and --endpoints would exclude it.
+    // A configuration file in the default location needs no flag, and --endpoints would cause it to be ignored.
     const [usual] = stepOf(planRestore(plannedInput({ platform: 'kubeadm', configured: true })), 'check').commands;
     expect(usual).toMatch(/ --check https:\S+ --record \S+$/u);
   });
 });
 
-describe('raised revisions', () => {
+describe('the revision bump', () => {
   const revisions = (changes: Partial<PlanInput>): RestorePlan['revisions'] => planRestore(plannedInput(changes)).revisions;
   const of = (kubernetes: boolean | undefined, revision: string | undefined = '12345'): Partial<PlanInput> => ({
     source: plannedSource({ kubernetes, revision }),
   });
 
-  test('where Kubernetes caches them: from what to what, and why', () => {
+  test('applies to Kubernetes data, and reports both revisions and the reason', () => {
     expect(revisions(of(true))).toEqual({
       raised: 'yes',
       by: '1000000000',
@@ -470,10 +474,10 @@ describe('raised revisions', () => {
       by: '1000000000',
       why: expect.any(String),
     });
-    expect(revisions(of(false))).toEqual({ raised: 'no', why: expect.stringContaining('no keys of Kubernetes') });
+    expect(revisions(of(false))).toEqual({ raised: 'no', why: expect.stringContaining('no Kubernetes keys') });
   });
 
-  test('as requested, from the restored revision', () => {
+  test('uses the requested amount, starting from the restored revision', () => {
     expect(revisions({ content: { ...WHOLE, revision: 11000n, bump: { by: 10n } } })).toMatchObject({
       raised: 'yes',
       from: '11000',
@@ -481,73 +485,73 @@ describe('raised revisions', () => {
     });
   });
 
-  test('not with --no-bump, which is dangerous with Kubernetes', () => {
+  test('is skipped with --no-bump, with a warning for Kubernetes', () => {
     const content = { ...WHOLE, bump: 'none' } as const;
     expect(revisions({ content, ...of(true) }).why).toContain('restart all of them');
     expect(revisions({ content, ...of(false) })).toEqual({ raised: 'no', why: '--no-bump was given.' });
   });
 
-  test('not by RKE2 and k3s, so that all that caches is restarted', () => {
+  test('is not done by RKE2 and k3s, so every caching client is restarted', () => {
     const plan = planRestore(plannedInput({ platform: 'k3s', ...of(true) }));
     expect(plan.revisions).toMatchObject({ raised: 'no' });
     expect(stepOf(plan, 'restart-caches').commands[0]).toBe('systemctl restart k3s-agent');
   });
 
-  test('do not replace the restart of caches that do not watch', () => {
+  test('does not replace the restart of caches that do not use watches', () => {
     const [raised, kept] = [true, false].map((bumped) =>
       stepOf(planRestore(plannedInput({ content: { ...WHOLE, bump: bumped ? 'auto' : 'none' }, ...of(true) })), 'restart-caches'),
     );
-    expect(raised?.why).toContain('most clients notice');
-    expect(kept?.why).toContain('miss the restored one');
+    expect(raised?.why).toContain('most clients detect');
+    expect(kept?.why).toContain('miss the restored data');
   });
 });
 
-describe('what to know before', () => {
+describe('the warnings of a plan', () => {
   const warned = (changes: Partial<PlanInput>, members?: string): string => planRestore(plannedInput(changes, members)).warnings.join('\n');
 
-  test('the backup is not trusted, and why', () => {
+  test('report why the backup is suspect, and its alarms', () => {
     expect(warned({ source: plannedSource({ suspect: 'no member agreed', alarms: ['CORRUPT', 'NOSPACE'] }) })).toMatch(
-      /suspect: no member agreed[^]*CORRUPT was armed[^]*NOSPACE was armed/u,
+      /suspect: no member agreed[^]*CORRUPT alarm was active[^]*NOSPACE alarm was active/u,
     );
   });
 
-  test('the time between the backup and the requested time', () => {
+  test('report the gap between the backup and the requested time', () => {
     const plan = planRestore(plannedInput({ source: plannedSource({ askedTime: '2026-11-22T11:00:00.123Z' }) }));
     expect(plan.source.gapMs).toBe(3_600_000);
     expect(plan.warnings.join()).toContain('older than the requested time');
     expect(planRestore(plannedInput()).source.gapMs).toBeUndefined();
   });
 
-  test('no alarm has to be disarmed', () => {
+  test('note that the NOSPACE alarm does not need to be disarmed', () => {
     const notes = (alarms: readonly string[]): readonly string[] =>
       stepOf(planRestore(plannedInput({ source: plannedSource({ alarms }) })), 'check').notes;
-    expect(notes(['NOSPACE'])).toEqual(['the restore left the NOSPACE alarm out, so you need not disarm it']);
+    expect(notes(['NOSPACE'])).toEqual(['the restore cleared the NOSPACE alarm, so you do not need to disarm it']);
     expect(notes([])).toEqual([]);
   });
 
-  test('users and passwords are those of the backup', () => {
+  test('note that users and passwords come from the backup', () => {
     expect(warned({ source: plannedSource({ auth: true }) })).toContain('users, roles and passwords');
   });
 
-  test('an even number of members has no advantage', () => {
+  test('note that an even number of members has no advantage', () => {
     expect(warned({}, 'm1=http://10.0.0.1:1,m2=http://10.0.0.2:1')).toContain(
-      'a cluster of 2 members survives the loss of 0, like one of 1',
+      'a cluster of 2 members survives the loss of 0, the same as a cluster of 1',
     );
     expect(warned({})).not.toContain('survives');
   });
 
-  test('members at localhost are reached by nobody', () => {
-    expect(warned({}, 'default=http://localhost:2380')).toContain('name them with --initial-cluster');
+  test('note that members on localhost are not reachable from other hosts', () => {
+    expect(warned({}, 'default=http://localhost:2380')).toContain('list the members with --initial-cluster');
     expect(warned({ platform: 'rke2' }, 'default=http://localhost:2380')).not.toContain('--initial-cluster');
   });
 
-  test('the plan assumes that all machines are alike', () => {
-    expect(warned({})).toContain('are like this one (systemd, etcd 3.6)');
+  test('note the assumption that all hosts are set up alike', () => {
+    expect(warned({})).toContain('are set up like this one (systemd, etcd 3.6)');
     const alone = plannedInput({}, 'm1=http://10.0.0.1:2380');
     expect(planRestore(alone).warnings.join()).not.toContain('like this one');
   });
 
-  test('a plain file on RKE2 is written where the first server is, or sent there', () => {
+  test('explain how to send the snapshot file to the first RKE2 server', () => {
     const note = (input: PlanInput): string => stepOf(planRestore(input), 'export').notes.join('\n');
     expect(note(plannedInput({ platform: 'rke2' }))).toContain('| ssh 10.0.0');
     expect(note(plannedInput({ platform: 'rke2' }, 'default=http://localhost:2380'))).toContain('| ssh FIRST-SERVER');
@@ -556,38 +560,38 @@ describe('what to know before', () => {
   });
 });
 
-describe('what no snapshot holds', () => {
+describe('the list of what a snapshot does not contain', () => {
   const what = (changes: Partial<PlanInput>): string =>
     planRestore(plannedInput(changes))
       .notInSnapshot.map((each) => `${each.what}: ${each.where}`)
       .join('\n');
 
-  test('of Kubernetes: PKI, service account keys and the encryption provider', () => {
+  test('includes the PKI, service account keys and encryption provider for Kubernetes', () => {
     expect(what({ platform: 'kubeadm', source: plannedSource({ kubernetes: true }) })).toMatch(
       /pki\/etcd[^]*manifests\/etcd\.yaml[^]*service account keys[^]*--encryption-provider-config/u,
     );
   });
 
-  test('of etcd alone: its certificates and settings', () => {
+  test('includes only the certificates and settings for standalone etcd', () => {
     expect(what({})).toContain('--trusted-ca-file');
     expect(what({})).not.toContain('service account');
   });
 
-  test('but files that are stored beside the backup come back with one command', () => {
+  test('gives one command to retrieve the files stored with the backup', () => {
     const sums = { bytes: 1, sha256: 'd'.repeat(64), crc32: '0123abcd' };
     const files = { host: 'm1', paths: ['/etc/kubernetes'], count: 30, plainBytes: 1, ...sums };
     const source = plannedSource({ files });
     expect(what({ source, sourceFlags: ['--from', '/my backups'] }).split('\n')[0]).toBe(
-      `stored beside this backup: 30 files and folders of m1, from /etc/kubernetes: etcd-warden export ${source.name} --files ./machine --from '/my backups'`,
+      `stored with this backup: 30 files and directories from m1, under /etc/kubernetes: etcd-warden export ${source.name} --files ./machine --from '/my backups'`,
     );
   });
 
-  test('of RKE2: the server token', () => {
+  test('includes the server token for RKE2', () => {
     expect(what({ platform: 'rke2' })).toContain('/var/lib/rancher/rke2/server/token');
   });
 });
 
-test('a plan tells token, cluster id and member ids as etcd prints them', () => {
+test('a plan reports the token, cluster ID and member IDs as etcd prints them', () => {
   const plan = planRestore(plannedInput());
   expect(plan.clusterId).toMatch(/^[1-9a-f][0-9a-f]*$/u);
   expect(plan.members.map(({ name, id }) => [name, /^[1-9a-f][0-9a-f]*$/u.test(id)])).toEqual([

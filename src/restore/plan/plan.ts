@@ -1,4 +1,4 @@
-/** Makes a plan with all commands for every machine. Pure: reads nothing but its input. */
+/** Creates a restore plan with all commands for every host. This module is pure: it reads nothing but its input. */
 import { TABLE } from '../../platform/table.ts';
 import { DEFAULT_RAISE } from '../database/raise.ts';
 import { initialClusterOf } from '../identity.ts';
@@ -43,13 +43,13 @@ function planMachines(input: PlanInput, revisions: RaisedRevisions): PlanParts {
   return { members, steps: memberSteps(input, members, revisions) };
 }
 
-const CACHES = 'API servers, kubelets and controllers cache revisions, and miss changes when revisions go back';
+const CACHES = 'API servers, kubelets and controllers cache revisions, and miss changes when the revision goes backward';
 const RAISED =
-  'All older revisions are marked as compacted. So a client that watches from an old revision gets an error (ErrCompacted, in Kubernetes 410 Gone) and lists again. This is permanent.';
+  'All older revisions are marked as compacted, so a client that watches from an old revision gets an error (ErrCompacted, or 410 Gone in Kubernetes) and relists. The bump cannot be undone.';
 
 function raisedRevisions({ source, content, platform }: PlanInput): RaisedRevisions {
   if (TABLE[platform].rancher !== undefined)
-    return { raised: 'no', why: `the restore procedure of ${platform} does not raise revisions. ${CACHES}. So this plan restarts them.` };
+    return { raised: 'no', why: `the ${platform} restore procedure does not bump revisions. ${CACHES}, so this plan restarts them.` };
   const { bump } = content;
   const { kubernetes } = source;
   if (bump === 'none') {
@@ -57,15 +57,15 @@ function raisedRevisions({ source, content, platform }: PlanInput): RaisedRevisi
     return { raised: 'no', why: `--no-bump was given.${danger}` };
   }
   if (bump === 'auto' && kubernetes === false)
-    return { raised: 'no', why: 'the backup has no keys of Kubernetes. If other clients cache revisions, use --bump-revision.' };
+    return { raised: 'no', why: 'the backup contains no Kubernetes keys. If other clients cache revisions, use --bump-revision.' };
   const by = bump === 'auto' ? DEFAULT_RAISE : bump.by;
   const from = content.revision ?? (source.revision === undefined ? undefined : BigInt(source.revision));
   const figures = { by: String(by), ...(from === undefined ? {} : { from: String(from), to: String(from + by) }) };
   if (bump !== 'auto') return { raised: 'yes', ...figures, why: `as requested. ${RAISED}` };
-  if (kubernetes === true) return { raised: 'yes', ...figures, why: `the backup has keys of Kubernetes: ${CACHES}. ${RAISED}` };
+  if (kubernetes === true) return { raised: 'yes', ...figures, why: `the backup contains Kubernetes keys: ${CACHES}. ${RAISED}` };
   return {
     raised: 'if-kubernetes',
     ...figures,
-    why: `if the backup has keys of Kubernetes, which is known once it is read: ${CACHES}. ${RAISED}`,
+    why: `if the backup contains Kubernetes keys, which is known only once it has been read: ${CACHES}. ${RAISED}`,
   };
 }

@@ -1,14 +1,14 @@
-/** Commands of a plan for a POSIX shell. People paste them. */
+/** Builds the commands of a plan, which operators paste into a POSIX shell. */
 import { quote } from '../../quote.ts';
 
 export { command } from '../../quote.ts';
 
-/** Runs a script on another machine. The words in the script must already be quoted. */
+/** Builds a command that runs a script on another host. The arguments in the script must already be quoted. */
 export function ssh(host: string, script: string): string {
   return `ssh ${quote(host)} ${quote(script)}`;
 }
 
-/** Returns the host of a URL as ssh takes it: without the brackets of an IPv6 address. */
+/** Returns the host of a URL in the form that ssh accepts, without the brackets around an IPv6 address. */
 export function hostOf(url: string): string {
   return url
     .replace(/^[a-z]+:\/\//u, '')

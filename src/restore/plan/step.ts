@@ -1,7 +1,7 @@
-/** What all steps of a plan need. */
+/** Helpers shared by all steps of a plan. */
 import type { MemberPlan, PlanStep } from './types.ts';
 
-export const MEMBERS = "each member's machine";
+export const MEMBERS = "each member's host";
 
 type Optional = 'member' | 'notes' | 'commands' | 'answer';
 
@@ -10,5 +10,5 @@ export function step(fields: Omit<PlanStep, Optional> & Partial<Pick<PlanStep, O
 }
 
 export function whereOf({ name, host, here }: MemberPlan): string {
-  return here === true ? `this machine (${name})` : `${name} (${host})`;
+  return here === true ? `this host (${name})` : `${name} (${host})`;
 }

@@ -1,4 +1,4 @@
-/** The steps of a restore on systemd, kubeadm and plain machines. */
+/** Builds the steps of a restore on the systemd, kubeadm and plain platforms. */
 import { dirname } from 'node:path/posix';
 import { PARKED, PODS_GONE, startApiServers, stopApiServers } from '../../platform/static-pods.ts';
 import { TABLE } from '../../platform/table.ts';
@@ -9,7 +9,7 @@ import { command } from './shell.ts';
 import { MEMBERS, step, whereOf } from './step.ts';
 import type { MemberPlan, PlanInput, PlanStep, RaisedRevisions } from './types.ts';
 
-const API_SERVERS = 'every machine with an API server';
+const API_SERVERS = 'every host with an API server';
 
 export function memberSteps(input: PlanInput, members: readonly MemberPlan[], revisions: RaisedRevisions): PlanStep[] {
   return [
@@ -33,14 +33,14 @@ function fetchSteps({ source }: PlanInput, members: readonly MemberPlan[]): Plan
     .map((member) =>
       step({
         name: 'fetch',
-        title: 'copy the backup to the machines that cannot read it',
-        why: `only this machine has the backup${source.encrypted ? '; the copies stay encrypted, so the other machines need the identity too' : ''}`,
-        where: `this machine, for ${member.name}`,
+        title: 'copy the backup to the hosts that cannot read it',
+        why: `only this host has the backup${source.encrypted ? '; the copies stay encrypted, so the other hosts also need the identity' : ''}`,
+        where: `this host, for ${member.name}`,
         member: member.name,
         commands: member.fetch,
         notes:
           member.here === undefined
-            ? [`for a member on this machine, skip this, and name ${original} instead of the copy in its restore command`]
+            ? [`if the member is on this host, skip this step and use ${original} instead of the copy in its restore command`]
             : [],
       }),
     );
@@ -51,21 +51,23 @@ const CRICTL_NOTE = 'if crictl cannot reach the container runtime, add --runtime
 function stopClients({ platform, source }: PlanInput): PlanStep {
   const common = {
     name: 'stop-clients',
-    why: 'the restore would lose new writes, and clients would act on a half-restored cluster',
+    why: 'new writes would be lost in the restore, and clients would act on a partially restored cluster',
   };
   if (source.kubernetes === false && platform !== 'kubeadm')
     return step({ ...common, title: 'stop everything that writes to this cluster', where: WHERE_PHRASES.clients });
   const certain = platform === 'kubeadm' || source.kubernetes === true;
   return step({
     ...common,
-    title: certain ? 'stop the API servers' : 'stop the clients; for Kubernetes, the API servers',
+    title: certain ? 'stop the API servers' : 'stop the clients (for Kubernetes, the API servers)',
     where: API_SERVERS,
     commands: stopApiServers(),
     answer: PODS_GONE,
     notes: [
       ...(platform === 'kubeadm'
         ? []
-        : ['these commands are for kubeadm; elsewhere, stop kube-apiserver, kube-controller-manager and kube-scheduler in your usual way']),
+        : [
+            'these commands are for kubeadm; on other setups, stop kube-apiserver, kube-controller-manager and kube-scheduler as you normally would',
+          ]),
       CRICTL_NOTE,
     ],
   });
@@ -74,8 +76,8 @@ function stopClients({ platform, source }: PlanInput): PlanStep {
 function stopMembers({ platform, unit = 'etcd' }: PlanInput): PlanStep {
   return step({
     name: 'stop-etcd',
-    title: 'stop every etcd of the old cluster',
-    why: 'stop all of them before the first restore: a running member uses its directory and its ports, and serves old data',
+    title: 'stop etcd on every member of the old cluster',
+    why: 'stop all members before the first restore: a running member holds its data directory and ports, and serves old data',
     where: MEMBERS,
     ...TABLE[platform].stop(unit),
   });
@@ -83,7 +85,7 @@ function stopMembers({ platform, unit = 'etcd' }: PlanInput): PlanStep {
 
 function restoreSteps(input: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
   const why =
-    'builds the new directory beside the old one, and verifies the backup. Only then the new directory takes its place, and the old one is kept';
+    'the restore builds the new data directory next to the old one and verifies the backup. Only then does it swap in the new directory. The old directory is kept';
   const common = commonPlaces(members);
   if (common !== undefined) {
     const names = members.map(({ name }) => name);
@@ -93,9 +95,9 @@ function restoreSteps(input: PlanInput, members: readonly MemberPlan[]): PlanSte
         name: 'restore',
         title: `restore ${names.join(', ')}`,
         why: `${why}. The backup is read only once`,
-        where: 'this machine',
+        where: 'this host',
         commands: [command(...restoreWords(input, { ...common, members: names, here: true, replace }))],
-        answer: `${readyText(members[0]!)}, and the same for the others`,
+        answer: `${readyText(members[0]!)}, and the same for the other members`,
       }),
     ];
   }
@@ -107,7 +109,7 @@ function restoreSteps(input: PlanInput, members: readonly MemberPlan[]): PlanSte
       where: whereOf(member),
       member: member.name,
       commands: [member.restore],
-      // The same answer of all members is printed once.
+      // If the expected output is the same for all members, it is printed only once.
       answer: members.length === 1 ? readyText(member) : `"is ready in ${member.dataDir}"`,
       notes: elsewhereNotes(input, member),
     }),
@@ -122,10 +124,10 @@ function elsewhereNotes({ source, sourceFlags }: PlanInput, { here, fetch }: Mem
   if (here === true) return [];
   if (fetch.length > 0)
     return source.encrypted && !sourceFlags.includes('--identity-file')
-      ? ['add --identity-file FILE, because this command reads no configuration file that could name the identity']
+      ? ['add --identity-file FILE, because this command does not read a configuration file that could provide the identity']
       : [];
   const config = configIn(sourceFlags);
-  return config === undefined ? [] : [`that machine needs ${config} too, or name the store with --from`];
+  return config === undefined ? [] : [`that host also needs ${config}; otherwise specify the store with --from`];
 }
 
 function configIn(flags: readonly string[]): string | undefined {
@@ -133,7 +135,7 @@ function configIn(flags: readonly string[]): string | undefined {
   return at < 0 ? undefined : flags[at + 1];
 }
 
-/** @returns directories with `{member}`, if one command can restore all members on this machine */
+/** @returns the directories with a `{member}` placeholder, if one command can restore all members on this host */
 function commonPlaces(members: readonly MemberPlan[]): Pick<MemberPlan, 'dataDir' | 'walDir'> | undefined {
   const [first] = members;
   if (first === undefined || members.length < 2 || !members.every(({ here }) => here === true)) return undefined;
@@ -150,11 +152,11 @@ function commonPlaces(members: readonly MemberPlan[]): Pick<MemberPlan, 'dataDir
 function startMembers({ platform, unit = 'etcd' }: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
   const common = {
     name: 'start-etcd',
-    title: 'start every etcd',
+    title: 'start etcd on every member',
     why:
       members.length === 1
         ? 'a single member serves clients as soon as it has started'
-        : `start them within a few minutes: no member serves clients before ${Math.floor(members.length / 2) + 1} of ${members.length} run`,
+        : `start all members within a few minutes: no member serves clients until ${Math.floor(members.length / 2) + 1} of ${members.length} are running`,
   };
   if (platform !== 'plain') return [step({ ...common, where: MEMBERS, commands: TABLE[platform].start(unit) })];
   const https = members.some(({ peerUrls }) => peerUrls.some((url) => url.startsWith('https:')));
@@ -164,8 +166,8 @@ function startMembers({ platform, unit = 'etcd' }: PlanInput, members: readonly 
       where: whereOf(member),
       member: member.name,
       commands: [command('etcd', ...member.flags)],
-      answer: '"ready to serve client requests" in its log',
-      notes: [`add the other flags of this etcd${https ? ', such as those for certificates' : ''}`],
+      answer: '"ready to serve client requests" in the etcd log',
+      notes: [`add any other flags that this member needs${https ? ', such as the certificate flags' : ''}`],
     }),
   );
 }
@@ -180,14 +182,15 @@ function check(input: PlanInput, members: readonly MemberPlan[]): PlanStep {
   return step({
     name: 'check',
     title: 'check the restored cluster',
-    why: 'compares members, alarms, revision and HashKV of every member with the restore record. The cluster is restored only if this succeeds',
+    why: 'the check compares the member list, alarms, revision and HashKV of every member with the restore record. The cluster is restored only if the check succeeds',
     where: first === undefined ? MEMBERS : whereOf(first),
     commands: [
       command(
         'etcd-warden',
         'restore',
         '--check',
-        // --endpoints would exclude a configuration file in the usual place, with its certificates. Without it, that file would exclude the access flags.
+        // With --endpoints, a configuration file in the default location is ignored, along with its certificates.
+        // Without --endpoints, that file takes the place of the access flags.
         ...(byFile ? [] : ['--endpoints']),
         members.flatMap(({ clientUrls }) => clientUrls).join(','),
         '--record',
@@ -197,29 +200,29 @@ function check(input: PlanInput, members: readonly MemberPlan[]): PlanStep {
     ],
     answer: `"restored: ${members.length === 1 ? 'the member' : `all ${members.length} members`} of cluster ...", and exit code 0`,
     notes: [
-      ...(input.source.alarms.includes('NOSPACE') ? ['the restore left the NOSPACE alarm out, so you need not disarm it'] : []),
-      ...(config === undefined || first?.here === true ? [] : [`that machine needs ${config} too`]),
+      ...(input.source.alarms.includes('NOSPACE') ? ['the restore cleared the NOSPACE alarm, so you do not need to disarm it'] : []),
+      ...(config === undefined || first?.here === true ? [] : [`that host also needs ${config}`]),
     ],
   });
 }
 
 function startClients({ platform, source }: PlanInput): PlanStep {
-  const common = { name: 'start-clients', why: 'not before the check, which cannot tell new writes from wrong data' };
+  const common = { name: 'start-clients', why: 'do this only after the check, which cannot distinguish new writes from incorrect data' };
   if (source.kubernetes === false && platform !== 'kubeadm')
     return step({ ...common, title: 'start the clients', where: WHERE_PHRASES.sameClients });
   return step({ ...common, title: 'start the API servers', where: API_SERVERS, commands: startApiServers(), answer: '"ok"' });
 }
 
-/** @param restarted the programs that an earlier step has started again */
+/** @param restarted the processes that an earlier step has already restarted */
 export function restartCaches({ raised }: RaisedRevisions, restarted: 'API servers' | 'servers'): PlanStep {
   return step({
     name: 'restart-caches',
     title: 'restart the clients that cache revisions',
     why:
       raised === 'yes'
-        ? 'most clients notice that their revisions are compacted, but some caches do not use watches'
-        : 'they would keep their old state, and miss the restored one',
-    where: 'every node, then any machine with kubectl',
+        ? 'most clients detect that their revisions are compacted, but some caches do not use watches'
+        : 'otherwise they would keep their stale state and miss the restored data',
+    where: 'every node, then any host with kubectl',
     commands: [
       'systemctl restart kubelet',
       'kubectl -n kube-system rollout restart daemonset',
@@ -227,7 +230,7 @@ export function restartCaches({ raised }: RaisedRevisions, restarted: 'API serve
     ],
     notes: [
       `kube-controller-manager and kube-scheduler were restarted with the ${restarted}; restart network plugins and operators in other namespaces in the same way`,
-      'this cluster does not know nodes, pods and volumes that were created after the backup: find them before a controller deletes or duplicates them',
+      'the restored cluster has no record of nodes, pods and volumes that were created after the backup: find them before a controller deletes or duplicates them',
     ],
   });
 }
@@ -236,8 +239,8 @@ function cleanUp({ platform }: PlanInput, members: readonly MemberPlan[]): PlanS
   const carried = members.some(({ fetch }) => fetch.length > 0);
   return step({
     name: 'clean-up',
-    title: 'some days later, if all is well: remove the old directories',
-    why: 'until then, they are the way back. They hold all data of the old cluster',
+    title: 'after a few days, if the cluster is healthy: remove the old data directories',
+    why: 'until then, you need them to roll back. They contain all data of the old cluster',
     where: MEMBERS,
     commands: [
       ...new Set(members.map(({ dataDir }) => command('find', dirname(dataDir), '-maxdepth', '2', '-name', '*.before-restore-*'))),

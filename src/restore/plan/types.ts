@@ -1,4 +1,4 @@
-/** Input and output of a restore plan. The output survives JSON. cli/restore/plan-text.ts turns it into text. */
+/** The input and output of a restore plan. The output is JSON-serializable, and cli/restore/plan-text.ts renders it as text. */
 import type { KubernetesNeeds, StoredFiles } from '../../format/types.ts';
 import type { Setting } from '../../platform/settings.ts';
 import type { Platform } from '../../platform/table.ts';
@@ -9,16 +9,16 @@ import type { PlannedJob } from './statefulset/types.ts';
 export interface PlanStore {
   readonly name: string;
   readonly address: string;
-  /** A folder on this machine, which other machines cannot read. */
+  /** Whether the store is a directory on this host, which other hosts cannot read. */
   readonly local: boolean;
-  /** Names of the backup's data and manifest, relative to the address. */
+  /** The names of the backup's data object and manifest, relative to the address. */
   readonly objects: readonly string[];
 }
 
-/** Undefined fields are unknown before the snapshot is read. */
+/** Undefined fields are unknown until the snapshot is read. */
 export interface PlanSource {
   readonly kind: 'backup' | 'file';
-  /** The backup's id, or the absolute path of the file. */
+  /** The backup ID, or the absolute path of the file. */
   readonly name: string;
   readonly time: string | undefined;
   readonly askedTime: string | undefined;
@@ -34,7 +34,7 @@ export interface PlanSource {
   readonly suspect: string | undefined;
   readonly alarms: readonly string[];
   readonly encrypted: boolean;
-  /** Files of a machine that were stored with the backup. */
+  /** The host files that were stored with the backup. */
   readonly files?: StoredFiles | undefined;
   /** What the API server needs to read the data. */
   readonly apiServer?: KubernetesNeeds | undefined;
@@ -42,33 +42,33 @@ export interface PlanSource {
 }
 
 export interface PlanTarget extends BuildTarget {
-  /** On this machine; undefined = unknown. */
+  /** Whether the member is on this host. Undefined if unknown. */
   readonly here: boolean | undefined;
-  /** The data directory has files; undefined = unknown. */
+  /** Whether the data directory contains files. Undefined if unknown. */
   readonly occupied: boolean | undefined;
-  /** Undefined = take the configured endpoints, or else assume port 2379. */
+  /** If undefined, the client URLs come from the configured endpoints, or else are guessed from the peer port. */
   readonly clientUrls: readonly string[] | undefined;
 }
 
 export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt' | 'cluster' | 'content' | 'minor'> {
-  /** Part of the names of directories that are moved away. */
+  /** The timestamp in the names of the directories that are moved aside. */
   readonly time: string;
   readonly source: PlanSource;
   readonly tokenGiven: boolean;
   readonly minorReason: string;
-  /** For this machine. Others may use another builder, with the same result. */
+  /** The builder for this host. Other hosts may use a different builder, with the same result. */
   readonly builder: BuilderChoice;
   readonly builderAsked: BuildRequest['builder'];
   readonly platform: Platform;
   readonly platformReason: string;
-  /** On systemd the file beside the unit that has settings of etcd. */
+  /** On systemd, the file other than the unit that holds the etcd settings. */
   readonly settings?: string | undefined;
-  /** How this machine writes them; undefined = as flags. */
+  /** The form in which this host sets the etcd settings. Defaults to flags. */
   readonly form?: Setting['source'] | undefined;
-  /** The systemd unit without `.service`; undefined = `etcd`. */
+  /** The systemd unit without `.service`. Defaults to `etcd`. */
   readonly unit: string | undefined;
   readonly targets: readonly PlanTarget[];
-  /** Configured client URLs of the old cluster. The new members often have the same. */
+  /** The configured client URLs of the old cluster. The new members often use the same URLs. */
   readonly endpoints?: readonly string[];
   readonly owner: string | undefined;
   readonly skipHashCheck?: boolean;
@@ -76,19 +76,19 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   readonly sourceFlags: readonly string[];
   /** The user's flags for access to etcd, such as `--cacert`. */
   readonly accessFlags: readonly string[];
-  /** A configuration file says how to reach etcd. In its usual place, no flag names it. */
+  /** Whether a configuration file defines how to reach etcd. A file in the default location needs no flag. */
   readonly configured?: boolean;
-  /** Set for the platform `statefulset`. Its planner writes YAML, and that package loads slowly. */
+  /** Set for the `statefulset` platform. The planner is passed in because it needs the YAML package, which is slow to load. */
   readonly planPods?: ((input: PlanInput, revisions: RaisedRevisions) => PlanParts) | undefined;
 }
 
 export interface PlanStep extends Step {
-  /** Stable name: `stop-clients`, `stop-etcd`, `fetch`, `restore`, `configure`, `start-etcd`, `check`, `start-clients`, `restart-caches`, `export`, `reset`, `start-first`, `move-db`, `start-others`, `clean-up`; in a StatefulSet also `backup`, `pause-gitops`, `keep-claims`, `create-secret`, `resume-gitops`. */
+  /** The stable step name: `stop-clients`, `stop-etcd`, `fetch`, `restore`, `configure`, `start-etcd`, `check`, `start-clients`, `restart-caches`, `export`, `reset`, `start-first`, `move-db`, `start-others`, `clean-up`; in a StatefulSet also `backup`, `pause-gitops`, `keep-claims`, `create-secret`, `resume-gitops`. */
   readonly name: string;
   readonly why: string;
-  /** Such as `every machine with an API server`, or `m2 (10.0.0.2)`. */
+  /** For example, `every host with an API server` or `m2 (10.0.0.2)`. */
   readonly where: string;
-  /** Undefined = the step is not for a single member. */
+  /** Undefined if the step is not specific to one member. */
   readonly member: string | undefined;
   readonly answer: string | undefined;
   readonly notes: readonly string[];
@@ -100,21 +100,21 @@ export type EtcdutlWay =
 
 export interface MemberPlan {
   readonly name: string;
-  /** Hex. */
+  /** The member ID in hexadecimal. */
   readonly id: string;
   readonly peerUrls: readonly string[];
   readonly clientUrls: readonly string[];
-  /** From the first peer URL, for ssh. */
+  /** The host of the first peer URL, used for ssh. */
   readonly host: string;
   readonly here: boolean | undefined;
   readonly dataDir: string;
   readonly walDir: string | undefined;
-  /** Commands that copy the backup to the member's machine. Empty if it can read a store. */
+  /** The commands that copy the backup to the member's host. Empty if that host can read a store. */
   readonly fetch: readonly string[];
   readonly restore: string;
   readonly etcdutl: EtcdutlWay;
   readonly flags: readonly string[];
-  /** The same as `flags`. etcd refuses a setting that is in both. */
+  /** The same settings as `flags`, as environment variables. etcd rejects a setting that is given in both forms. */
   readonly environment: Readonly<Record<string, string>>;
 }
 
@@ -126,7 +126,7 @@ export interface RestorePlan {
   readonly attempt: number;
   readonly token: string;
   readonly tokenFrom: 'derived' | 'given';
-  /** Hex. */
+  /** The cluster ID in hexadecimal. */
   readonly clusterId: string;
   readonly initialCluster: string;
   readonly etcd: { readonly minor: EtcdMinor; readonly reason: string };
@@ -137,12 +137,12 @@ export interface RestorePlan {
   /** Empty on RKE2 and k3s. */
   readonly members: readonly MemberPlan[];
   readonly steps: readonly PlanStep[];
-  /** Only for a StatefulSet. The commands of the steps create them. */
+  /** Set only for a StatefulSet. The commands in the steps create these Jobs. */
   readonly jobs?: readonly PlannedJob[];
   readonly notInSnapshot: readonly { readonly what: string; readonly where: string }[];
 }
 
-/** What differs between machines, Rancher and pods. */
+/** The parts of a plan that differ between hosts, Rancher and pods. */
 export type PlanParts = Pick<RestorePlan, 'members' | 'steps' | 'jobs'>;
 
 export interface RaisedRevisions {

@@ -1,4 +1,4 @@
-/** The running cluster as one side of a comparison, read so that it costs the cluster little. */
+/** Reads the running cluster as one side of a comparison, with as little load on the cluster as possible. */
 import { WardenError } from '../../errors.ts';
 import { liveDifference } from '../../changes/live-records.ts';
 import type { Manifest } from '../../format/types.ts';
@@ -17,12 +17,12 @@ import { digestOf, type PreviewKey } from './compare.ts';
 export interface RunningCluster {
   readonly clusterId: bigint;
   readonly revision: bigint;
-  /** Without one, a single member answers, and may lack the newest writes. */
+  /** Without quorum, a single member responds, and it may be missing the latest writes. */
   readonly quorum: boolean;
   readonly live: SameEtcdRequest['live'];
-  /** Whether the cluster has other changes at revisions of the backup: it went back to an earlier state. */
+  /** Checks whether the cluster has different changes at the backup's revisions, which means that it was rolled back. */
   readonly hasLeft: (manifest: Manifest) => Promise<boolean>;
-  /** @param values read them too, which costs the cluster much more */
+  /** @param values whether to read the values too, which puts much more load on the cluster */
   side(values: boolean): DiffSide<PreviewKey>;
   close(): void;
 }
@@ -31,13 +31,13 @@ interface Answer extends Pick<RangePage, 'clusterId' | 'revision'> {
   readonly member: MemberClient;
 }
 
-/** A plan should not wait for a cluster that has lost its quorum. */
+/** A plan should not wait for a cluster that has lost quorum. */
 const PATIENCE_MS = 2_500;
 
-/** For etcd this is the least key, and as an end "no end". */
+/** For etcd this is the lowest key, and as a range end it means "to the last key". */
 const NUL = Buffer.alloc(1);
 
-/** @throws WardenError why no member answers, or that the endpoints belong to different clusters */
+/** @throws WardenError if no member responds, or if the endpoints belong to different clusters */
 export async function askCluster(access: ClusterAccess, signal: AbortSignal): Promise<RunningCluster> {
   const hasty: ClusterAccess = { ...access, requestTimeoutMs: PATIENCE_MS, dialTimeoutMs: PATIENCE_MS, discover: false };
   const { members, quorum } = await lookAtCluster(hasty, { signal, reads: true });
@@ -63,7 +63,7 @@ export async function askCluster(access: ClusterAccess, signal: AbortSignal): Pr
   }
 }
 
-/** One member answers all questions from its own data, without asking the others. */
+/** One member serves all reads from its local data, without contacting the other members. */
 function reading({ member, clusterId, revision }: Answer, signal: AbortSignal): Omit<RunningCluster, 'hasLeft' | 'quorum' | 'close'> {
   return {
     clusterId,
@@ -82,7 +82,7 @@ function reading({ member, clusterId, revision }: Answer, signal: AbortSignal): 
             const { key, createRevision, modRevision, version, lease, value } = parseKeyValue(record);
             const common = { createRevision, modRevision, version, lease, value: notRead };
             if (!values) yield { ...common, key, valueBytes: undefined };
-            // A copy, because a view of the key would keep all values of its page.
+            // Copy the key, because a view would retain all values in its page.
             else yield { ...common, key: Buffer.from(key), valueBytes: value.length, digest: digestOf(value) };
           }
         }
@@ -95,13 +95,13 @@ function notRead(): never {
   throw new Error('the value was not read');
 }
 
-/** Bytes of values. A member reads them even if it sends only the keys. */
+/** The target size of the values in one page. A member reads the values even if it sends only the keys. */
 const PAGE_BYTES = 4 * 2 ** 20;
 const FIRST_KEYS = 16;
-/** As API servers ask for them. */
+/** The page size that API servers use. */
 const MOST_KEYS = 500;
 
-/** Asks for the next page while the caller works on the last one. */
+/** Prefetches the next page while the caller processes the current one. */
 async function* pagesOf(
   { member, clusterId, revision }: Answer,
   { from, to }: KeyRange,
@@ -115,7 +115,7 @@ async function* pagesOf(
   };
   for (let next: Promise<RangePage> | undefined = ask(from ?? NUL, keysOnly ? MOST_KEYS : FIRST_KEYS); next !== undefined;) {
     const { records, more, clusterId: other }: RangePage = await next;
-    if (other !== clusterId) throw new WardenError('cluster-ids-disagree', `${member.endpoint} now leads to another cluster`);
+    if (other !== clusterId) throw new WardenError('cluster-ids-disagree', `${member.endpoint} now belongs to a different cluster`);
     const last = records.at(-1);
     const bytes = records.reduce((sum, record) => sum + record.length, 0);
     const fitting = Math.max(1, Math.min(MOST_KEYS, Math.floor((PAGE_BYTES * records.length) / Math.max(1, bytes))));

@@ -6,7 +6,7 @@ import { FATES, Tally } from './tally.ts';
 
 type Keys = Readonly<Record<string, readonly [modRevision: bigint, value: string]>>;
 
-/** Counts the values that are read. */
+/** Fakes one side of a comparison, and records which values are read. */
 function side(keys: Keys, onKey: (key: string) => void = () => undefined) {
   const read: string[] = [];
   const own: DiffSide<PreviewKey> = {
@@ -43,21 +43,21 @@ async function compared(now: DiffSide<PreviewKey>, restored: DiffSide<PreviewKey
 }
 
 describe('a comparison', () => {
-  test('reads no value if both sides have the same history', async () => {
+  test('reads no values if both sides have the same history', async () => {
     const now = side({ a: [1n, 'x'], b: [5n, 'x'], c: [6n, 'x'] });
     const restored = side({ a: [1n, 'x'], b: [2n, 'x'], d: [3n, 'x'] });
     expect(await compared(now.side, restored.side)).toEqual(['gone c', 'back d', 'changed b']);
     expect([...now.read, ...restored.read]).toEqual([]);
   });
 
-  test('otherwise reads only values of equal length, in the order of the file', async () => {
+  test('reads only values of equal length, in file order, if the histories differ', async () => {
     const now = side({ a: [1n, 'xx'], bb: [5n, 'y'], ccc: [6n, 'z'], dddd: [7n, 'long'] });
     const restored = side({ a: [1n, 'xy'], bb: [2n, 'y'], ccc: [3n, 'z'], dddd: [7n, 'x'] });
     expect(await compared(now.side, restored.side, { sameHistory: false })).toEqual(['changed dddd', 'changed a']);
     expect(restored.read).toEqual(['ccc', 'bb', 'a']);
   });
 
-  test('tells how far it came when it is stopped', async () => {
+  test('reports its progress when it is aborted', async () => {
     const keys: Keys = Object.fromEntries(['/a/1', '/a/2', '/m/1', '/z/1', '/z/2'].map((key) => [key, [1n, 'x']]));
     const stop = new AbortController();
     const restored = side(keys, (key) => key === '/z/2' && stop.abort(new Error('enough')));
@@ -67,7 +67,7 @@ describe('a comparison', () => {
     expect({ ranges: reached.ranges, key: String(reached.key) }).toEqual({ ranges: 2, key: '/z/1' });
   });
 
-  test('reads the wanted prefixes first, and every key once', async () => {
+  test('reads the priority prefixes first, and every key once', async () => {
     const order: string[] = [];
     const keys: Keys = Object.fromEntries(['a', 'm/1', 'n', 'p/1', 'z'].map((key) => [key, [1n, 'x']]));
     const all = side(keys, (key) => order.push(key));
@@ -75,7 +75,7 @@ describe('a comparison', () => {
     expect(order).toEqual(['p/1', 'm/1', 'a', 'n', 'z']);
   });
 
-  test('counts what --only and --without leave out as gone', async () => {
+  test('counts keys that --only and --without exclude as gone', async () => {
     const keys: Keys = { '/a/1': [1n, 'x'], '/a/b/1': [1n, 'x'], '/c': [1n, 'x'] };
     const restored = restrictedTo({ only: [Buffer.from('/a/')], without: [Buffer.from('/a/b/')] }, side(keys).side);
     expect((await compared(side(keys).side, restored)).toSorted()).toEqual(['gone /a/b/1', 'gone /c']);

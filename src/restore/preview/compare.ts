@@ -1,4 +1,4 @@
-/** Compares the data that a restore would bring back with the present data. Memory does not depend on the number of keys. */
+/** Compares the data that a restore would bring back with the current data. Memory use does not depend on the number of keys. */
 import { createHash } from 'node:crypto';
 import { collectGarbage } from '../../archive/free-memory.ts';
 import { type DiffCounts, differences, type DiffSide, noDifferences, type SideKey } from '../../inspect/diff.ts';
@@ -9,32 +9,32 @@ import type { Content } from '../types.ts';
 import type { Tally } from './tally.ts';
 
 export interface PreviewKey extends SideKey {
-  /** Of a value that was read with its key. */
+  /** The digest of the value, if the value was read together with the key. */
   readonly digest?: string | undefined;
 }
 
 export interface Comparison {
   readonly now: DiffSide<PreviewKey>;
   readonly restored: DiffSide<PreviewKey>;
-  /** Equal revisions mean equal values, and other revisions a change. Otherwise the values decide. */
+  /** If true, equal revisions imply equal values and different revisions imply a change. Otherwise the values are compared. */
   readonly sameHistory: boolean;
-  /** Compared in this order. */
+  /** The ranges are compared in this order. */
   readonly ranges: readonly KeyRange[];
-  /** So many ranges come before the others, which are in the order of their keys. */
+  /** The number of priority ranges at the start of `ranges`. The remaining ranges are in key order. */
   readonly first: number;
-  /** Keys of etcd-warden, which do not count. */
+  /** Matches etcd-warden's own keys, which are ignored. */
   readonly own: (key: Buffer) => boolean;
   readonly tally: Tally;
   readonly signal: AbortSignal;
-  /** Updated while the comparison goes on, so that it still tells how far it came after an error. */
+  /** Updated during the comparison, so that it still shows the progress after an error. */
   readonly reached: Reached;
 }
 
 export interface Reached {
   counts: DiffCounts;
-  /** Ranges that are done. */
+  /** The number of completed ranges. */
   ranges: number;
-  /** Last key, unless only the first ranges were read. */
+  /** The last compared key, unless only the priority ranges were read. */
   key: Buffer | undefined;
 }
 
@@ -42,10 +42,13 @@ export function nothingReached(): Reached {
   return { counts: noDifferences(), ranges: 0, key: undefined };
 }
 
-/** Keys with undecided values, whose backup is read in file order: otherwise each value costs a whole frame. */
+/**
+ * The batch size for keys whose values must be compared. A batch is read from the backup in file order, because
+ * otherwise each value would cost a whole frame.
+ */
 const UNDECIDED = 10_000;
 
-/** V8 would let 100 MiB of dead keys pile up before it collects them. */
+/** V8 would let 100 MiB of unreferenced keys accumulate before it collects them. */
 const KEYS_PER_COLLECTION = 50_000;
 
 interface Undecided {
@@ -61,7 +64,7 @@ export async function compareData(comparison: Comparison): Promise<void> {
     reached.key = after.key;
     seen += 1;
     if (seen % KEYS_PER_COLLECTION === 0) collectGarbage();
-    // In one history, every write has its own revision.
+    // Within one history, every write has its own revision.
     return sameHistory && before.modRevision === after.modRevision ? 'same' : 'changed';
   };
   const { counts } = reached;
@@ -106,12 +109,12 @@ async function digestsOf(keys: readonly PreviewKey[], signal: AbortSignal): Prom
   return digests;
 }
 
-/** A string, because a small buffer takes ten times as much memory. */
+/** Returns a string, because a small Buffer takes ten times as much memory. */
 export function digestOf(value: Buffer): string {
   return createHash('sha256').update(value).digest('binary');
 }
 
-/** The keys with these prefixes first, then all others in their order. */
+/** Returns ranges that cover the keys with these prefixes first, then all other keys in order. */
 export function prefixesFirst(prefixes: readonly Buffer[]): KeyRange[] {
   const first = prefixes.map((prefix) => ({ from: prefix, to: afterPrefix(prefix) }));
   const others: KeyRange[] = [];
@@ -123,7 +126,7 @@ export function prefixesFirst(prefixes: readonly Buffer[]): KeyRange[] {
   return [...first, ...others, { from }];
 }
 
-/** What `--only` and `--without` leave out of the restore disappears too. */
+/** Keys that `--only` and `--without` exclude from the restore disappear too. */
 export function restrictedTo(content: Pick<Content, 'only' | 'without'>, side: DiffSide<PreviewKey>): DiffSide<PreviewKey> {
   if (content.only.length + content.without.length === 0) return side;
   return {

@@ -1,4 +1,4 @@
-/** Opens databases for a comparison: the data that a restore would bring back, and that of a member that does not run. */
+/** Opens databases for a comparison: the data that a restore would bring back, and the database of a stopped member. */
 import { collectGarbage } from '../../archive/free-memory.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { compareFingerprints, takeFingerprints } from '../../catalog/fingerprints.ts';
@@ -19,7 +19,7 @@ import type { SourceContext } from '../source.ts';
 export interface OpenedData {
   readonly snapshot: OpenedSnapshot;
   readonly directory: KeyDirectory;
-  /** A search reads only a few blocks, not the whole file. */
+  /** If true, a lookup reads only a few blocks instead of the entire file. */
   readonly indexed: boolean;
   readonly revision: bigint;
   close(): Promise<void>;
@@ -59,10 +59,13 @@ export async function openData(
   }
 }
 
-/** The pass over the whole file reads larger pieces. It frees them itself, and also the rest at the end. */
+/** The full scan reads blocks larger than this. It frees them itself, including the remainder at the end of the file. */
 const SMALL_BYTES = 2 ** 19;
 
-/** Values are read in the order of the file, and a system call for each would take most of the time. Compressed files have a cache. */
+/**
+ * Adds read-ahead. Values are read in file order, and one system call per value would dominate the run time. Compressed
+ * files already have a cache.
+ */
 function valuesAhead(snapshot: OpenedSnapshot): OpenedSnapshot {
   const { file } = snapshot;
   if (file.compressed) return snapshot;
@@ -72,13 +75,19 @@ function valuesAhead(snapshot: OpenedSnapshot): OpenedSnapshot {
   return { ...snapshot, file: { ...file, read } };
 }
 
-/** One pass finds all keys for all later questions. What it leaves behind would add to the memory of the comparison. */
+/**
+ * One full scan finds all keys for all later lookups. Its garbage is collected immediately, because it would add to the
+ * memory use of the comparison.
+ */
 async function readWhole(directory: KeyDirectory, signal: AbortSignal): Promise<void> {
   for await (const _first of directory.entries({}, signal)) break;
   collectGarbage();
 }
 
-/** Whether a database continues the history of a backup, so that equal revisions mean equal values. Reads a few pages of each. */
+/**
+ * Checks whether a database continues the history of a backup, so that equal revisions imply equal values. Reads only a
+ * few pages of each.
+ */
 export async function continuesHistory(
   database: OpenedSnapshot,
   { snapshot, revision }: Pick<OpenedData, 'snapshot' | 'revision'>,

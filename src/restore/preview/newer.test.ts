@@ -35,29 +35,29 @@ function newerThan(index: number, segments: readonly StoredSegment[] = [], revis
   );
 }
 
-describe('newer data than the chosen one', () => {
-  test('is named, the newest three first', () => {
+describe('data that is newer than the chosen data', () => {
+  test('is listed newest first, limited to three entries', () => {
     expect(newerThan(0)).toEqual(['backup 05:00', 'backup 04:00', 'backup 03:00']);
     expect(newerThan(3)).toEqual(['backup 05:00']);
     expect(newerThan(4)).toEqual([]);
   });
 
-  test('includes the last recorded change, unless it is the chosen moment', () => {
+  test('includes the last change in the change log, unless that is the chosen point in time', () => {
     const segments = [segment(501n, 550n, '05:30')];
     expect(newerThan(4, segments)).toEqual(['changes 05:30 --revision 550']);
     expect(newerThan(4, segments, 550n)).toEqual([]);
-    // Changes that continue no backup cannot be restored.
+    // Changes that do not continue a backup cannot be restored.
     expect(newerThan(4, [segment(510n, 550n, '05:30')])).toEqual([]);
   });
 
-  test('can have a lower revision after a restore of the cluster', async () => {
+  test('can have a lower revision after the cluster was restored', async () => {
     backup('06:00', '90', { lineage: LINEAGE_TWO, clusterId: 'abc' });
     catalog = await readCatalog([store], 'prod', { signal: new AbortController().signal });
     expect(newerThan(4)).toEqual(['backup 06:00']);
   });
 });
 
-test('an older revision in a backup has the time at which the cluster had reached it', () => {
+test('an older revision in a backup is dated by when the cluster reached it', () => {
   const last = catalog.backups.at(-1)!;
   const timeOf = (revision: bigint): string => new Date(dataTimeMs(last, revision, catalog, [])).toISOString();
   expect([timeOf(500n), timeOf(300n), timeOf(250n)]).toEqual([day('05:00'), day('03:00'), day('03:00')]);

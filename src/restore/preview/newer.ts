@@ -1,4 +1,4 @@
-/** How old the restored data is, and what is newer and could be restored instead. Pure. */
+/** Determines how old the restored data is, and which newer data could be restored instead. This module is pure. */
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
 import { findWay, restorableRanges } from '../../changes/moment.ts';
 import type { StoredSegment } from '../../changes/stored.ts';
@@ -9,11 +9,14 @@ export interface Newer {
   readonly kind: 'backup' | 'changes';
   readonly time: string;
   readonly revision: string;
-  /** What follows `etcd-warden restore`. */
+  /** The arguments that follow `etcd-warden restore`. */
   readonly words: readonly string[];
 }
 
-/** @param revision the restored one. @returns the last time at which the cluster is known to have had this data, ms since 1970 */
+/**
+ * @param revision the restored revision
+ * @returns the last time at which the cluster is known to have had this data, in ms since the epoch
+ */
 export function dataTimeMs(backup: Backup, revision: bigint, { backups }: Catalog, segments: readonly StoredSegment[]): number {
   const { lineage } = backup.manifest;
   if (isImported(backup) || revision === BigInt(backup.manifest.revision)) return backup.asOfMs;
@@ -23,10 +26,10 @@ export function dataTimeMs(backup: Backup, revision: bigint, { backups }: Catalo
   ).reachedMs(revision);
 }
 
-/** Further ones are in `etcd-warden list`. */
+/** `etcd-warden list` shows the rest. */
 const SHOWN = 3;
 
-/** The newest recorded moment and the newest backups, as far as they are newer than the chosen data. */
+/** Returns the latest point in time in the change log and the newest backups, if they are newer than the chosen data. */
 export function newerMoments(
   { timeMs, revision, lineage }: { readonly timeMs: number; readonly revision: bigint; readonly lineage: string },
   { backups }: Pick<Catalog, 'backups'>,
@@ -56,7 +59,7 @@ export function newerMoments(
     }));
 }
 
-/** The newest revision that needs recorded changes. */
+/** Returns the newest restorable revision, if restoring it needs the change log. */
 function lastRecorded(
   lineage: string,
   backups: readonly Backup[],

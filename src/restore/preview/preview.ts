@@ -1,4 +1,4 @@
-/** What a restore would undo: compares its data with the running cluster, or with the database of a member that does not run. */
+/** Previews what a restore would undo, by comparing its data with the running cluster or with the database of a stopped member. */
 import { stat } from 'node:fs/promises';
 import type { Catalog } from '../../catalog/types.ts';
 import { readStoredChanges } from '../../changes/stored.ts';
@@ -25,7 +25,7 @@ export interface PreviewInputs extends MomentInputs {
   readonly catalog: Catalog | undefined;
   readonly access: ClusterAccess | undefined;
   readonly keyPrefix: string | undefined;
-  /** Names to keep for each kind and namespace. */
+  /** How many names to keep for each kind and namespace. */
   readonly names: number;
   readonly limitMs: number;
 }
@@ -33,33 +33,33 @@ export interface PreviewInputs extends MomentInputs {
 /** The data that the restore would replace. */
 export interface Present {
   readonly kind: 'cluster' | 'database';
-  /** The cluster's name, or the path of the database. */
+  /** The cluster name, or the path of the database. */
   readonly name: string;
   readonly revision: bigint;
-  /** False: the cluster has no quorum, and a single member answered. */
+  /** False if the cluster has no quorum and a single member responded. */
   readonly quorum: boolean;
-  /** The values were compared, because revisions mean nothing. */
+  /** False if the revisions are not comparable, so that the values were compared instead. */
   readonly sameHistory: boolean;
-  /** Why a database was taken although etcd may run: it refused us. */
+  /** The error with which etcd rejected the request. It explains why a database was used although etcd may be running. */
   readonly refusal?: string;
 }
 
 export interface Preview {
-  /** When the cluster had the data; undefined for a file, whose age is that of its last change. */
+  /** When the cluster had this data. Undefined for a file, whose age is based on its mtime. */
   readonly time: string | undefined;
   readonly ageMs: number;
   readonly revision: bigint | undefined;
   readonly newer: readonly Newer[];
   /** Undefined if there is nothing to compare with. */
   readonly compared: (Undone & { readonly with: Present; readonly counts: DiffCounts; readonly part: Part | undefined }) | undefined;
-  /** Why nothing, or only a part, was compared. */
+  /** Why the comparison failed or is incomplete. */
   readonly error: ErrorDetails | undefined;
 }
 
-/** The part that was compared before the time limit or an error. */
+/** The part that was compared before the timeout or an error. */
 export interface Part {
   readonly volumesAndNodes: boolean;
-  /** All keys before this one; undefined = none. */
+  /** All keys before this key were compared. Undefined if none were. */
   readonly before: Buffer | undefined;
 }
 
@@ -67,7 +67,7 @@ const FIRST = RESOURCES.filter((resource) => OUTSIDE.includes(resourceName(resou
   .toSorted((a, b) => OUTSIDE.indexOf(resourceName(a)) - OUTSIDE.indexOf(resourceName(b)))
   .flatMap((resource) => [prefixOf(resource), prefixOf(resource, '', OPENSHIFT_KUBERNETES)]);
 
-/** @throws only when the signal aborts */
+/** @throws only if the signal is aborted */
 export async function previewRestore(prepared: PreparedRestore, inputs: PreviewInputs, context: JobContext): Promise<Preview> {
   const { limitMs } = inputs;
   const age = await ageOf(prepared, inputs, context);
@@ -86,7 +86,7 @@ export async function previewRestore(prepared: PreparedRestore, inputs: PreviewI
   } catch (thrown) {
     context.signal.throwIfAborted();
     error = limit.aborted
-      ? { code: 'timeout', message: `the comparison did not end within ${formatDurationShort(limitMs)}` }
+      ? { code: 'timeout', message: `the comparison did not finish within ${formatDurationShort(limitMs)}` }
       : errorDetails(thrown);
   } finally {
     for (const each of opened.toReversed()) await each.close();
@@ -103,14 +103,14 @@ function partOf({ ranges, key }: Reached, { first }: Begun): Part {
 
 interface Begun {
   readonly present: Present;
-  /** Number of ranges that are compared before the others. */
+  /** The number of priority ranges, which are compared first. */
   readonly first: number;
 }
 
 interface Comparing {
   readonly tally: Tally;
   readonly reached: Reached;
-  /** The caller closes them, the last one first. */
+  /** The caller closes these in reverse order. */
   readonly opened: { close(): Promise<void> | void }[];
   readonly onBegin: (begun: Begun) => void;
 }
@@ -145,7 +145,7 @@ async function compareWithPresent(
     now = cluster.side(!sameHistory);
     present = { kind: 'cluster', name: inputs.access!.name, revision: cluster.revision, quorum: cluster.quorum, sameHistory };
   }
-  // Without an index there is one pass over the whole file, which is read in its order.
+  // Without an index, the entire file is read in a single sequential pass.
   const first = data.indexed && present.kind === 'cluster' ? FIRST.length : 0;
   onBegin({ present, first });
   progress({ step: 'compare', message: `comparing ${source.name} with ${present.name}` });
@@ -167,7 +167,7 @@ async function runningCluster(
   { access }: PreviewInputs,
   signal: AbortSignal,
 ): Promise<RunningCluster | Error> {
-  if (access === undefined || !answering) return new WardenError('unreachable', 'no member of the cluster answers');
+  if (access === undefined || !answering) return new WardenError('unreachable', 'no member of the cluster responds');
   return askCluster(access, signal).catch((error: unknown) => {
     signal.throwIfAborted();
     return asError(error);
@@ -178,7 +178,7 @@ function whyNot(error: Error): Pick<Present, 'refusal'> {
   return error instanceof WardenError && error.code === 'unreachable' ? {} : { refusal: error.message };
 }
 
-/** The database in a data directory on this machine that the restore would replace. */
+/** Finds the database that the restore would replace in a data directory on this host. */
 async function presentDatabase({ everyTarget, platform: { platform } }: PreparedRestore): Promise<string | undefined> {
   const { rancher } = TABLE[platform];
   for (const dataDir of [
@@ -198,10 +198,10 @@ async function isSameCluster(
   keyPrefix: string | undefined,
   signal: AbortSignal,
 ): Promise<boolean> {
-  // A file does not tell its cluster.
+  // A snapshot file does not record its cluster ID.
   if (snapshot.backup?.manifest.clusterId !== hex(clusterId) || newest < revision || keyPrefix === undefined) return false;
   const found = await sameEtcd({ directory, revision, live, identity: Buffer.from(identityKey(keyPrefix)), signal });
-  // Old keys are the same after a step back too.
+  // Old keys also match after a rollback, so check for divergence too.
   return found.kind === 'same' && !(await hasLeft(snapshot.backup.manifest));
 }
 

@@ -18,7 +18,7 @@ function tally(keys: readonly (readonly [key: string, fate: Fate, expires?: 'exp
 }
 
 describe('what a restore would undo', () => {
-  test('comes by kind and namespace: volumes and nodes first, then the largest groups', () => {
+  test('is grouped by kind and namespace: volumes and nodes first, then the largest groups', () => {
     const { groups } = tally([
       ['/registry/deployments/shop/web', 'gone'],
       ['/registry/deployments/shop/api', 'changed'],
@@ -55,7 +55,7 @@ describe('what a restore would undo', () => {
     ]);
   });
 
-  test('does not count what changes all the time, but a lost node', () => {
+  test('lists volatile objects separately, but not a deleted node', () => {
     const found = tally([
       ['/registry/events/shop/a', 'gone'],
       ['/registry/events/shop/b', 'back', 'expires'],
@@ -70,12 +70,12 @@ describe('what a restore would undo', () => {
     expect(found.groups).toEqual([['Node', undefined, '0 1 0', 'n2']]);
   });
 
-  test('keeps some names of each kind, and counts all', () => {
+  test('keeps a limited number of names for each kind, but counts all objects', () => {
     const pods = Array.from({ length: 5 }, (_, pod) => [`/registry/pods/shop/p${pod}`, 'gone'] as const);
     expect(tally(pods, 2).groups).toEqual([['Pod', 'shop', '5 0 0', 'p0 p1']]);
   });
 
-  test('adds up namespaces and prefixes when there are too many', () => {
+  test('aggregates namespaces and prefixes if there are too many', () => {
     const many = Array.from({ length: 10_010 }, (_, index) => [`/registry/pods/n${index}/p`, 'gone'] as const);
     const { groups } = tally([...many, ['/a/b/c', 'gone'], ['/a/d/c', 'gone']], 0);
     expect(groups.slice(0, 2)).toEqual([

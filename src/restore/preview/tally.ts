@@ -1,32 +1,32 @@
-/** Sums up what a restore would undo: by kind and namespace, or by prefix. Volumes and nodes come first. Pure. */
+/** Summarizes what a restore would undo, by kind and namespace or by prefix. Volumes and nodes come first. This module is pure. */
 import { prefixOf } from '../../inspect/summary.ts';
 import { OPENSHIFT_KUBERNETES, resourceOfKey, resourceOfUsualKey, REGISTRY } from '../../kubernetes/resources.ts';
 import type { Resource } from '../../kubernetes/types.ts';
 
-/** `gone`: exists now, but not after the restore. `back`: was deleted since. `changed`: returns to its older state. */
+/** `gone`: exists now, but not after the restore. `back`: was deleted and will reappear. `changed`: reverts to its older state. */
 export const FATES = ['gone', 'back', 'changed'] as const;
 export type Fate = (typeof FATES)[number];
 
 export interface Place {
-  /** As kubectl takes it, such as `deployments.apps`; undefined for a key that does not belong to Kubernetes. */
+  /** The resource in kubectl notation, such as `deployments.apps`. Undefined for a non-Kubernetes key. */
   readonly resource: string | undefined;
-  /** Undefined for custom resources, whose keys do not tell it. */
+  /** Undefined for custom resources, whose keys do not contain the kind. */
   readonly kind: string | undefined;
-  /** Undefined for objects of the whole cluster. */
+  /** Undefined for cluster-scoped objects. */
   readonly namespace: string | undefined;
-  /** Undefined if `resource` says it. */
+  /** Undefined if `resource` is set. */
   readonly prefix: Buffer | undefined;
   readonly name: Buffer;
 }
 
 export interface Group extends Omit<Place, 'name'>, Readonly<Record<Fate, number>> {
-  /** Disks and machines go on when their objects are lost. */
+  /** Whether the objects represent disks or hosts, which continue to exist when their objects are lost. */
   readonly outside: boolean;
-  /** At most as many as the caller wants. */
+  /** At most as many names as the caller requested. */
   readonly names: Readonly<Record<Fate, readonly Buffer[]>>;
 }
 
-/** Objects that change all the time, so that their loss does not matter. */
+/** Objects that change constantly, so that losing them does not matter. */
 export interface Restless {
   readonly what: 'events' | 'leases' | 'node-status' | 'expiring-keys' | 'compactions';
   readonly count: number;
@@ -37,14 +37,14 @@ export interface Undone {
   readonly restless: readonly Restless[];
 }
 
-/** Their loss is felt outside of etcd, so that they come first. */
+/** Losing these resources has effects outside etcd, so they are listed first. */
 export const OUTSIDE: readonly string[] = ['persistentvolumes', 'persistentvolumeclaims', 'volumeattachments.storage.k8s.io', 'nodes'];
 
 const LEVELS = 2;
 const SEPARATOR = Buffer.from('/');
-/** Further namespaces and prefixes are added up. */
+/** Namespaces and prefixes beyond this limit are aggregated. */
 const MAX_GROUPS = 10_000;
-/** 20 MiB. */
+/** This many names take 20 MiB. */
 const MAX_NAMES = 100_000;
 const COMPACTIONS = Buffer.from('compact_rev_key');
 
@@ -67,7 +67,7 @@ export function placeOf(key: Buffer, resources: readonly Resource[]): Place {
   return customPlace(key) ?? prefixPlace(key);
 }
 
-/** Custom resources are stored as GROUP/PLURAL/[NAMESPACE/]NAME, and only their groups have a dot. */
+/** Custom resources are stored as GROUP/PLURAL/[NAMESPACE/]NAME, and only their groups contain a dot. */
 function customPlace(key: Buffer): Place | undefined {
   const text = key.toString();
   const registry = [REGISTRY, OPENSHIFT_KUBERNETES].find((each) => text.startsWith(`${each}/`));
@@ -84,7 +84,7 @@ function customPlace(key: Buffer): Place | undefined {
   };
 }
 
-/** Copies, because the key can be a view of a whole page. */
+/** Copies the key, because it can be a view of an entire page. */
 function prefixPlace(key: Buffer): Place {
   const prefix = prefixOf(key, LEVELS, SEPARATOR);
   return { resource: undefined, kind: undefined, namespace: undefined, prefix: Buffer.from(prefix), name: Buffer.from(key) };
@@ -101,13 +101,13 @@ export class Tally {
   readonly #restless = new Map<Restless['what'], number>();
   #named = 0;
 
-  /** @param names to keep for each group and fate */
+  /** @param names how many names to keep for each group and effect */
   constructor(resources: readonly Resource[], names: number) {
     this.#resources = resources;
     this.#wanted = names;
   }
 
-  /** @param expires the key has a lease of etcd */
+  /** @param expires whether the key is attached to an etcd lease */
   add(key: Buffer, fate: Fate, expires: boolean): void {
     const place = placeOf(key, this.#resources);
     const restless = restlessOf(key, place, fate, expires);
@@ -146,7 +146,7 @@ export class Tally {
 function restlessOf(key: Buffer, { resource }: Place, fate: Fate, expires: boolean): Restless['what'] | undefined {
   if (resource === 'events' || resource === 'events.events.k8s.io') return 'events';
   if (resource === 'leases.coordination.k8s.io') return 'leases';
-  // A kubelet writes the status of its node every few minutes.
+  // A kubelet updates its node's status every few minutes.
   if (resource === 'nodes' && fate === 'changed') return 'node-status';
   if (key.equals(COMPACTIONS)) return 'compactions';
   return expires ? 'expiring-keys' : undefined;

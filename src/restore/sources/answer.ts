@@ -1,4 +1,4 @@
-/** What a machine answers about a disk, as one word that a plan on another machine takes with `--survivor`. */
+/** Encodes the facts about a data directory as a single argument, which a plan on another host accepts with `--survivor`. */
 import { hostname } from 'node:os';
 import { WardenError } from '../../errors.ts';
 import { refuseControls } from '../errors.ts';
@@ -22,8 +22,8 @@ export function parseAnswer(text: string): DataSource {
   const [name, place, host] = [values.get('name'), values.get('place'), values.get('host')];
   const numbers = ['term', 'index', 'revision'].map((field) => values.get(field) ?? '');
   if (name === undefined || place === undefined || host === undefined || !numbers.every((value) => /^\d{1,20}$/.test(value)))
-    throw new WardenError('usage', `--survivor ${JSON.stringify(text)} is not the answer of another machine`, {
-      hint: 'run `etcd-warden restore --from-data-dir DIR --preview` there, and copy the whole word after --survivor',
+    throw new WardenError('usage', `--survivor ${JSON.stringify(text)} is not a valid data directory summary from another host`, {
+      hint: 'run `etcd-warden restore --from-data-dir DIR --preview` on that host, and copy the entire value after --survivor',
     });
   for (const value of [name, place, host]) refuseControls(value, 'in --survivor,');
   return {
@@ -42,7 +42,7 @@ export function parseAnswer(text: string): DataSource {
   };
 }
 
-/** No shell may change the word. */
+/** Also escapes the characters that a shell would interpret. */
 function encoded(text: string): string {
   return encodeURIComponent(text).replace(/[!'()*~]/g, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`);
 }

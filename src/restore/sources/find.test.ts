@@ -8,7 +8,7 @@ let root: string;
 beforeEach(() => (root = temporaryFolder('root')));
 afterEach(() => removeFolder(root));
 
-test('the disk of this machine is looked at where its unit says, and without a unit in the folder of the packages', async () => {
+test('the local data directory comes from the systemd unit, and without a unit is the package default', async () => {
   const { signal } = new AbortController();
   expect(await platformDataDir(signal, root)).toBe('/var/lib/etcd');
   mkdirSync(join(root, 'etc/systemd/system'), { recursive: true });

@@ -1,4 +1,4 @@
-/** Looks at all that could give lost data back, and judges which is the newest. */
+/** Finds all candidates from which lost data could be recovered, and determines the newest. */
 import type { Catalog } from '../../catalog/types.ts';
 import type { StoredSegment } from '../../changes/stored.ts';
 import { askEndpoints } from '../../etcd/peers.ts';
@@ -13,24 +13,24 @@ import { diskSource, disksAt, mergeSources, storedSources, survivorsIn } from '.
 import type { DataSource, JudgedSources } from './types.ts';
 
 export interface SourceSearch {
-  /** To ask which members still run; not needed with `view`. */
+  /** Used to probe which members are still running. Not needed if `view` is given. */
   readonly access?: ClusterAccess | undefined;
-  /** A look that was already taken. */
+  /** The result of an earlier probe. */
   readonly view?: ClusterView | undefined;
   readonly catalog: Catalog | undefined;
-  /** The changes that were recorded. They are read only if they are needed. */
+  /** Reads the change log segments. Called only if they are needed. */
   readonly segments: () => Promise<readonly StoredSegment[]>;
-  /** Data directory of the members on this machine, which may contain `{member}`. Default: that of the platform. */
+  /** The data directory of the members on this host, which may contain `{member}`. Defaults to the platform's data directory. */
   readonly dataDir: string | undefined;
   readonly walDir: string | undefined;
-  /** The answers of other machines. */
+  /** The data directories that other hosts reported. */
   readonly elsewhere?: readonly DataSource[] | undefined;
 }
 
 const PATIENCE_MS = 2_500;
 const LOOK_MS = 10_000;
 
-/** @returns undefined while the cluster has a quorum: then nothing is lost, and a restore means to go back */
+/** @returns undefined while the cluster has quorum: nothing is lost then, and a restore is a deliberate rollback */
 export async function newestData(search: SourceSearch, signal: AbortSignal): Promise<JudgedSources | undefined> {
   const { catalog, elsewhere = [] } = search;
   const view = search.view ?? (await runningMembers(search.access, signal));
@@ -58,7 +58,7 @@ async function runningMembers(access: ClusterAccess | undefined, signal: AbortSi
   });
 }
 
-/** Of members that run on this machine, with a directory that no option names. */
+/** Finds the data directories of members running on this host, where no option specifies the directory. */
 async function disksInUse(members: readonly DataSource[], signal: AbortSignal): Promise<DataSource[]> {
   const found = await Promise.all(runningDataPlaces().map((place) => diskSource(place, signal)));
   return found.flatMap((disk) => (disk !== undefined && members.some(({ memberId }) => memberId === disk.memberId) ? [disk] : []));
@@ -71,7 +71,10 @@ async function disksHere({ dataDir, walDir }: SourceSearch, signal: AbortSignal)
   return found.filter((each) => each !== undefined);
 }
 
-/** An etcd that a person or a script started has no unit that names its directory. Most use that of the packages. */
+/**
+ * An etcd started manually or by a script has no unit that specifies its data directory. Most use the default of the
+ * distribution packages.
+ */
 export async function platformDataDir(signal: AbortSignal, root?: string): Promise<string> {
   const { platform, dataDir } = await detectPlatform(signal, root);
   const { rancher } = TABLE[platform];

@@ -25,7 +25,7 @@ function best(...sources: readonly DataSource[]): string | undefined {
 }
 
 describe('the newest data', () => {
-  test('of several members is that of the log with the last term, then the last index, whatever the revisions are', () => {
+  test('among members is the log with the highest term, then the highest index, regardless of revisions', () => {
     expect(best(disk('m1', 4, 900, { revision: '870' }), disk('m2', 5, 880, { revision: '850' }))).toBe('m2');
     expect(best(disk('m1', 5, 880), disk('m2', 5, 881))).toBe('m2');
     expect(best(disk('m1', 5, 99), disk('m2', 5, 100))).toBe('m2');
@@ -37,26 +37,29 @@ describe('the newest data', () => {
     expect(best(backup(140), disk('m1', 5, 160, { waiting: 50 }))).toBe('m1');
   });
 
-  test('is the changes after a backup, if the disks are behind them', () => {
+  test('is a backup plus the change log, if the disks are behind the change log', () => {
     expect(judgeSources([backup(90), backup(130, { kind: 'changes' }), disk('m1', 5, 99)]).best?.kind).toBe('changes');
   });
 
-  test('is never on the disk of another cluster, which is named', () => {
+  test('is never on the disk of a different cluster, and that cluster is reported', () => {
     const { best: found, sources } = judgeSources([disk('m1', 9, 900, { clusterId: 'c2' }), backup(50)]);
     expect(found?.name).toBe('B');
-    expect(sources.at(-1)).toMatchObject({ unfit: true, doubts: ['it belongs to cluster c2, and the newest backup to c1'] });
+    expect(sources.at(-1)).toMatchObject({
+      unfit: true,
+      doubts: ['it belongs to cluster c2, but the newest backup belongs to cluster c1'],
+    });
   });
 
-  test('is on the disk of a cluster that was restored from the backup, if that one has run since', () => {
+  test('is on the disk of a cluster restored from the backup, if that cluster has run since', () => {
     const [old, later] = ['2026-11-22T10:00:00.000Z', '2026-11-22T13:00:00.000Z'];
     const restored = disk('m1', 3, 40, { clusterId: 'c2', revision: '60', time: later });
     expect(judgeSources([restored, backup(100, { time: old })], new Set(['c2'])).best?.name).toBe('m1');
     expect(judgeSources([{ ...restored, time: old }, backup(100, { time: later })], new Set(['c2'])).best?.name).toBe('B');
-    // Another tool may have rebuilt the cluster, which only a person can tell.
+    // Another tool may have rebuilt the cluster, which only an operator can determine.
     expect(judgeSources([restored, backup(100, { time: old })])).toMatchObject({ best: { name: 'B' }, open: [{ name: 'm1' }] });
   });
 
-  test('is that of the restored cluster, although the logs of the old one end with a higher term', () => {
+  test("is that of the restored cluster, although the old cluster's logs end with a higher term", () => {
     const time = (hour: number): string => `2026-11-22T${hour}:00:00.000Z`;
     const old = ['m1.before-restore', 'm3'].map((name) => disk(name, 50, 90_000, { time: time(11) }));
     const restored = disk('m1', 3, 40, { clusterId: 'c2', revision: '60', time: time(13) });
@@ -64,7 +67,7 @@ describe('the newest data', () => {
     expect(sources.map(({ name }) => name)).toEqual(['m1', 'm1.before-restore', 'm3', 'B']);
   });
 
-  test('is on the only disk that can be read', () => {
+  test('is on the only readable disk', () => {
     const broken = disk('m2', 9, 900, { unfit: true, doubts: ['its database cannot be read'] });
     expect(judgeSources([broken, disk('m1', 5, 99)])).toMatchObject({
       best: { name: 'm1' },
@@ -83,7 +86,7 @@ describe('the newest data', () => {
   });
 });
 
-test('for pods, a disk does not count, and a member only until a backup has all of it', () => {
+test('for pods, disks are ignored, and a member counts only until a backup has all of its data', () => {
   const member = (revision: number): DataSource => disk('m1', 5, 500, { kind: 'member', revision: String(revision) });
   const best = (...sources: readonly DataSource[]): unknown => judgeForPods(sources).best?.kind;
   expect(best(disk('m2', 5, 200), member(99), backup(90))).toBe('member');

@@ -1,14 +1,14 @@
 /**
- * Decides which data is the newest. Pure.
+ * Determines which data is the newest. This module is pure.
  *
- * Between members of one cluster, the log whose last entry has the higher term is newer, then the one with the higher index: this
- * is how raft itself elects a leader, so that no acknowledged write is lost. Revisions cannot decide it: an entry that no
- * majority took may have the highest one.
+ * Among members of one cluster, the log whose last entry has the higher term is newer, then the log with the higher
+ * index. Raft elects a leader by the same rule, so no acknowledged write is lost. Revisions cannot decide this: an
+ * entry that no majority accepted may have the highest revision.
  */
 import { formatDuration } from '../../config/units.ts';
 import type { DataSource, JudgedSources } from './types.ts';
 
-/** @param restored ids of the clusters that restores have made from these backups */
+/** @param restored the IDs of the clusters that were restored from these backups */
 export function judgeSources(found: readonly DataSource[], restored: ReadonlySet<string> = new Set()): JudgedSources {
   const marked = markForeign(found, restored);
   const [fit, unfit] = [marked.filter((source) => source.unfit !== true), marked.filter((source) => source.unfit === true)];
@@ -16,13 +16,13 @@ export function judgeSources(found: readonly DataSource[], restored: ReadonlySet
   const stored = fit.filter((source) => !isSurvivor(source)).toSorted((a, b) => compare(b.revision, a.revision));
   const ordered = isAhead(survivors[0], stored[0]) ? [...survivors, ...stored] : [...stored, ...survivors];
   const [best, ...others] = ordered;
-  const why = best === undefined ? 'nothing was found that could give the data back' : whyBest(best, others);
+  const why = best === undefined ? 'no source was found from which the data could be recovered' : whyBest(best, others);
   return { sources: [...ordered, ...unfit], best, why, open: unfit.filter((each) => each.foreign === true && timeOf(each) > timeOf(best)) };
 }
 
 /**
- * For a restore that reads only backups. Without a quorum, a member writes nothing more, so a backup of it at the same revision has
- * all that it has applied.
+ * Ranks the sources for a restore that reads only backups. Without quorum a member accepts no more writes, so a backup
+ * at the same revision has everything that the member has applied.
  */
 export function judgeForPods(found: readonly DataSource[]): JudgedSources {
   const sources = found.filter(({ kind }) => kind !== 'disk');
@@ -32,7 +32,7 @@ export function judgeForPods(found: readonly DataSource[]): JudgedSources {
   return judgeSources(sources.filter((source) => !isSaved(source)));
 }
 
-/** Logs of two clusters cannot be compared: one that a restore made begins with term 1 again, and the old disks may still be there. */
+/** Logs of different clusters cannot be compared: a restored cluster starts at term 1 again, and the old disks may still exist. */
 function newestFirst(survivors: readonly DataSource[]): DataSource[] {
   const byLog = (a: DataSource, b: DataSource): number => compare(b.term, a.term) || compare(b.index, a.index);
   return [...Map.groupBy(survivors, ({ clusterId }) => clusterId).values()]
@@ -41,7 +41,7 @@ function newestFirst(survivors: readonly DataSource[]): DataSource[] {
     .flatMap(({ group }) => group);
 }
 
-/** A member that runs is that of the present cluster. */
+/** A running member belongs to the current cluster, so it counts as the most recently written. */
 function lastWrittenMs(source: DataSource): number {
   return source.kind === 'member' ? Infinity : timeOf(source);
 }
@@ -50,7 +50,7 @@ function isSurvivor({ kind }: DataSource): boolean {
   return kind === 'member' || kind === 'disk';
 }
 
-/** Revisions compare only sources of one history. Nearly every entry of a log makes one. */
+/** Revisions are comparable only within one history. Nearly every log entry creates one revision. */
 function isAhead(survivor: DataSource | undefined, stored: DataSource | undefined): boolean {
   if (survivor === undefined || stored === undefined) return survivor !== undefined;
   if (survivor.clusterId !== stored.clusterId) return survivor.kind === 'member' || timeOf(survivor) > timeOf(stored);
@@ -61,7 +61,7 @@ function timeOf(source: DataSource | undefined): number {
   return source?.time === undefined ? 0 : Date.parse(source.time);
 }
 
-/** The cluster is that of a running member, else that of the newest backup, or one that was restored from it. */
+/** The expected cluster is that of a running member, or else that of the newest backup, or a cluster restored from that backup. */
 function markForeign(found: readonly DataSource[], restored: ReadonlySet<string>): DataSource[] {
   const known = found.filter(({ clusterId }) => clusterId !== undefined);
   const leading = known.find(({ kind }) => kind === 'member') ?? known.find(({ kind }) => kind === 'backup');
@@ -69,8 +69,8 @@ function markForeign(found: readonly DataSource[], restored: ReadonlySet<string>
     const { kind, clusterId, unfit, doubts } = source;
     if (leading === undefined || kind !== 'disk' || unfit === true || clusterId === undefined) return source;
     if (clusterId === leading.clusterId || restored.has(clusterId)) return source;
-    const of = leading.kind === 'member' ? 'the running members' : 'the newest backup';
-    const doubt = `it belongs to cluster ${clusterId}, and ${of} to ${leading.clusterId}`;
+    const of = leading.kind === 'member' ? 'the running members belong' : 'the newest backup belongs';
+    const doubt = `it belongs to cluster ${clusterId}, but ${of} to cluster ${leading.clusterId}`;
     return { ...source, doubts: [...doubts, doubt], unfit: true, foreign: true };
   });
 }
@@ -89,9 +89,9 @@ function whyBest(best: DataSource, others: readonly DataSource[]): string {
   return `${textOf(best)} is ${newer} ${textOf(rival)}`;
 }
 
-/** As the subject of a sentence. */
+/** Describes a source as the subject of a sentence. */
 export function textOf({ kind, name, place, host }: DataSource): string {
-  if (kind === 'member') return `the data of ${name}, which still runs,`;
+  if (kind === 'member') return `the data of ${name}, which is still running,`;
   if (kind === 'disk') return `the disk of ${name} (${host === undefined ? '' : `${host}: `}${place})`;
-  return kind === 'backup' ? `the backup ${name}` : `the backup ${name} with the changes recorded after it`;
+  return kind === 'backup' ? `the backup ${name}` : `the backup ${name} plus the change log`;
 }

@@ -24,7 +24,7 @@ const DISK: DataSource = {
   doubts: [],
 };
 
-test('what another machine answers about its disk is one word, from which the same facts come back', () => {
+test('the --survivor argument is a single shell word that round-trips the facts about a disk', () => {
   const word = answerOf(DISK, DISK.place);
   expect(word).toMatch(/^[\w=,%.-]+$/);
   const { host, disk, ...facts } = parseAnswer(` ${word}\n`);
@@ -35,20 +35,20 @@ test('what another machine answers about its disk is one word, from which the sa
     expect(() => parseAnswer(wrong)).toThrow(/--survivor/);
 });
 
-test('members count only while they have no quorum', () => {
+test('members are candidates only while they have no quorum', () => {
   const lost = sightOf([seen(1n, { is: 'deaf' }), seen(2n, { is: 'down' }), seen(3n, { is: 'down' })]);
   expect(survivorsIn(lost).map(({ kind, name }) => [kind, name])).toEqual([['member', 'm1']]);
   expect(survivorsIn(sightOf([seen(1n), seen(2n), seen(3n)]))).toEqual([]);
 });
 
-test('a member and its disk are one source, with the log of the disk', () => {
+test('a member and its disk are merged into one source, with the log position from the disk', () => {
   const member: DataSource = { ...DISK, kind: 'member', place: 'http://10.0.0.1:2379', disk: undefined, index: '890' };
   expect(mergeSources([member], [DISK])).toEqual([{ ...member, index: '900', disk: DISK.disk }]);
   const other = { ...DISK, memberId: '2' };
   expect(mergeSources([member], [other])).toEqual([member, other]);
 });
 
-test('a pattern finds the directories of all members, and a folder without data is no source', async () => {
+test('a pattern finds the directories of all members, and a directory without data is not a source', async () => {
   const folder = temporaryFolder('disks');
   for (const name of ['m1.etcd', 'm2.etcd', 'other']) mkdirSync(join(folder, name));
   const places = await disksAt(join(folder, '{member}.etcd'), '/wal/{member}');

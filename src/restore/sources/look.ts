@@ -1,4 +1,4 @@
-/** Finds everything that could give lost data back. Only reads. */
+/** Collects the candidates from which lost data could be recovered. This module only reads. */
 import { readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { isImported, type Catalog } from '../../catalog/types.ts';
@@ -15,7 +15,10 @@ import { newerMoments } from '../preview/newer.ts';
 import { PLACEHOLDER } from '../targets.ts';
 import type { DataSource, DiskPlace } from './types.ts';
 
-/** Members that answer although the cluster has no quorum. With a quorum nothing is lost, and a restore means to go back. */
+/**
+ * Returns the members that respond although the cluster has no quorum. With quorum nothing is lost, and a restore is a
+ * deliberate rollback.
+ */
 export function survivorsIn({ members, quorum }: Pick<ClusterView, 'members' | 'quorum'>): DataSource[] {
   if (quorum) return [];
   return members.flatMap((member): DataSource[] => {
@@ -32,13 +35,13 @@ export function survivorsIn({ members, quorum }: Pick<ClusterView, 'members' | '
         index: String(status.raftIndex),
         revision: String(status.revision),
         time: undefined,
-        doubts: status.alarms.some(({ type }) => type === 'CORRUPT') ? ['CORRUPT is armed: its data may be wrong'] : [],
+        doubts: status.alarms.some(({ type }) => type === 'CORRUPT') ? ['the CORRUPT alarm is active: its data may be incorrect'] : [],
       },
     ];
   });
 }
 
-/** The newest good backup, and the newest moment after it that changes were recorded for. */
+/** Returns the newest usable backup, and the latest point in time after it that the change log covers. */
 export function storedSources({ backups }: Pick<Catalog, 'backups'>, segments: readonly StoredSegment[]): DataSource[] {
   const newest = backups.findLast((backup) => isFit(backup) && !isImported(backup));
   if (newest === undefined) return [];
@@ -54,7 +57,7 @@ export function storedSources({ backups }: Pick<Catalog, 'backups'>, segments: r
   ];
 }
 
-/** @param pattern may contain `{member}`, which stands for every name that fits. Undefined for a folder that is not there */
+/** @param pattern may contain `{member}`, which matches any name. Nothing matches if the parent directory does not exist */
 export async function disksAt(pattern: string, walDir: string | undefined): Promise<DiskPlace[]> {
   if (!pattern.includes(PLACEHOLDER)) return [{ dataDir: pattern, walDir }];
   const [before = '', after = ''] = basename(pattern).split(PLACEHOLDER);
@@ -68,7 +71,7 @@ export async function disksAt(pattern: string, walDir: string | undefined): Prom
     });
 }
 
-/** @returns undefined if there is no data */
+/** @returns undefined if the directory holds no data */
 export async function diskSource(disk: DiskPlace, signal: AbortSignal): Promise<DataSource | undefined> {
   const { dataDir, walDir } = disk;
   const common = { kind: 'disk', place: dataDir, disk } as const;
@@ -76,7 +79,7 @@ export async function diskSource(disk: DiskPlace, signal: AbortSignal): Promise<
     const found = await lookAtDataDir(dataDir, walDir, signal);
     const usedBy = await findProcessUsing([dataDir, ...(walDir === undefined ? [] : [walDir])], signal);
     const facts = factsOf(found);
-    // The log of a restored directory begins with term 1. The first leader makes it 2.
+    // The log in a restored directory starts at term 1. The first leader election increases the term to 2.
     const isUnused = found.log !== undefined && facts.term === '1';
     const newer = newerSchema(found.summary.head);
     return {
@@ -84,8 +87,8 @@ export async function diskSource(disk: DiskPlace, signal: AbortSignal): Promise<
       ...facts,
       doubts: [
         ...facts.doubts,
-        ...(usedBy === undefined ? [] : [`an etcd still writes to it: ${usedBy}`]),
-        ...(isUnused ? ['no etcd has ever run on it'] : []),
+        ...(usedBy === undefined ? [] : [`etcd is still writing to it: ${usedBy}`]),
+        ...(isUnused ? ['etcd has never run on it'] : []),
         ...(newer === undefined ? [] : [newer]),
       ],
       ...(found.log === undefined || isUnused || newer !== undefined ? { unfit: true } : {}),
@@ -100,14 +103,14 @@ export async function diskSource(disk: DiskPlace, signal: AbortSignal): Promise<
       ...nothing,
       name: basename(dataDir),
       doubts: [
-        `its database cannot be read: ${error.message}. Its log can still continue a backup: --from-data-dir ${dataDir} --onto latest`,
+        `its database cannot be read: ${error.message}. Its Raft log can still be applied to a backup: --from-data-dir ${dataDir} --onto latest`,
       ],
       unfit: true,
     };
   }
 }
 
-/** The disk of a member that runs on this machine tells more than its answers, but it is one source. */
+/** Merges a member that runs on this host with its disk into one source. The disk provides more detail than the member's status. */
 export function mergeSources(members: readonly DataSource[], disks: readonly DataSource[]): DataSource[] {
   const isOf = (disk: DataSource, member: DataSource): boolean => disk.memberId !== undefined && disk.memberId === member.memberId;
   return [
@@ -121,7 +124,7 @@ export function mergeSources(members: readonly DataSource[], disks: readonly Dat
   ];
 }
 
-/** The same facts for a table, for the comparison, and for the answer of another machine. */
+/** Returns the facts that the table, the ranking and the `--survivor` argument share. */
 export function factsOf(
   found: DataDirectory,
 ): Pick<DataSource, 'name' | 'memberId' | 'clusterId' | 'term' | 'index' | 'revision' | 'waiting' | 'time' | 'doubts'> {
@@ -137,6 +140,9 @@ export function factsOf(
     revision: String(summary.head.revision),
     waiting: log?.entries.length ?? 0,
     time: new Date(writtenMs).toISOString(),
-    doubts: [...doubts, ...(log?.flaw?.kind === 'torn' ? ['its last record is torn, which is usual after a crash'] : [])],
+    doubts: [
+      ...doubts,
+      ...(log?.flaw?.kind === 'torn' ? ['its last WAL record is only partially written, which is normal after a crash'] : []),
+    ],
   };
 }

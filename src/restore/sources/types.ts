@@ -1,51 +1,54 @@
-/** What could give lost data back. All fields survive JSON; ids are hex, and 64-bit numbers are strings. */
+/**
+ * A candidate from which lost data could be recovered. All fields are JSON-serializable: IDs are hexadecimal, and
+ * 64-bit numbers are strings.
+ */
 export interface DataSource {
   /**
-   * `member`: a member that runs. `disk`: the data directory of one that does not. `backup`: the newest good one.
-   * `changes`: that backup and the changes recorded after it.
+   * `member`: a running member. `disk`: the data directory of a stopped member. `backup`: the newest usable backup.
+   * `changes`: that backup plus the change log after it.
    */
   readonly kind: 'member' | 'disk' | 'backup' | 'changes';
-  /** The member, or the id of the backup. */
+  /** The member name, or the backup ID. */
   readonly name: string;
   /** The endpoint, the path of the data directory, or the stores. */
   readonly place: string;
-  /** The machine of a disk; undefined = this one, or it does not matter. */
+  /** The host of a disk. Undefined for this host, or if the host is irrelevant. */
   readonly host?: string | undefined;
-  /** Undefined if nothing tells it. */
+  /** Undefined if the cluster ID cannot be determined. */
   readonly clusterId: string | undefined;
-  /** End of the raft log. A backup has no term of its own. */
+  /** The term and index at the end of the Raft log. A backup has no term of its own. */
   readonly term?: string | undefined;
   readonly index?: string | undefined;
-  /** A disk can have more: its log is applied only by the restore. */
+  /** A disk can hold later revisions, because its log is applied only during the restore. */
   readonly revision: string | undefined;
-  /** Entries of the log that the database does not have yet. */
+  /** The number of log entries that are not yet applied to the database. */
   readonly waiting?: number | undefined;
-  /** When the cluster had this data, as far as it is known. */
+  /** When the cluster had this data, if known. */
   readonly time: string | undefined;
-  /** Hex. */
+  /** The member ID in hexadecimal. */
   readonly memberId?: string | undefined;
-  /** Where this machine has the data of a member, which can still run. */
+  /** Where the member's data is on this host. The member may still be running. */
   readonly disk?: DiskPlace | undefined;
   readonly doubts: readonly string[];
-  /** It must not be used without a decision of a person. The last doubt says why. */
+  /** Set if the source must not be used without an operator's decision. The last element of `doubts` gives the reason. */
   readonly unfit?: true | undefined;
-  /** It is unfit only because it belongs to another cluster. */
+  /** Set if the source is unfit only because it belongs to a different cluster. */
   readonly foreign?: true | undefined;
 }
 
 export interface DiskPlace {
   readonly dataDir: string;
-  /** The directory of `--wal-dir`, if etcd had one. */
+  /** The `--wal-dir` directory, if etcd used one. */
   readonly walDir: string | undefined;
 }
 
 export interface JudgedSources {
-  /** The best one first, then those that cannot be used. */
+  /** The best source comes first, and unusable sources come last. */
   readonly sources: readonly DataSource[];
   /** Undefined if there is nothing to restore from. */
   readonly best: DataSource | undefined;
-  /** One sentence. */
+  /** One sentence that explains the choice. */
   readonly why: string;
-  /** Disks of other clusters that are newer than the best source. Only a person can tell whether the cluster was rebuilt. */
+  /** Disks of different clusters that are newer than the best source. Only an operator can determine whether the cluster was rebuilt. */
   readonly open: readonly DataSource[];
 }

@@ -1,4 +1,4 @@
-/** Reasons why a restored StatefulSet would not start, or would lose the restored data. Pure. */
+/** Detects configurations in which a restored StatefulSet would not start, or would lose the restored data. This module is pure. */
 import { isObject, listOf, partOf, textOf } from '../../../kubernetes/manifest-draft.ts';
 import type { Json } from '../../../kubernetes/types.ts';
 import { kubectlFor } from '../../../platform/statefulset/hosts.ts';
@@ -12,22 +12,22 @@ export function refuseUnstartable(set: EtcdStatefulSet, members: number): void {
   const probe = ['startupProbe', 'readinessProbe'].find((each) => needsQuorum(container[each]));
   if (members > 1 && partOf(object, 'spec', 'podManagementPolicy') !== 'Parallel' && probe !== undefined)
     throw refused(
-      `the StatefulSet ${name} could not start after a restore: with podManagementPolicy OrderedReady, Kubernetes starts ${name}-1 only when ${name}-0 is ready, and the ${probe} of ${name}-0 needs a quorum`,
-      `set \`podManagementPolicy: Parallel\`. Kubernetes takes it only in a new object: run \`${kubectl('delete', 'statefulset', name, '--cascade=orphan')}\`, which keeps the pods and volumes, and apply the changed manifest`,
+      `the StatefulSet ${name} would not start after a restore: with podManagementPolicy OrderedReady, Kubernetes starts ${name}-1 only when ${name}-0 is ready, and the ${probe} of ${name}-0 needs a quorum`,
+      `set \`podManagementPolicy: Parallel\`. The field is immutable, so recreate the StatefulSet: run \`${kubectl('delete', 'statefulset', name, '--cascade=orphan')}\`, which keeps the pods and volumes, and apply the changed manifest`,
     );
   const recovery = podOf(set, '0').setting('disaster-recovery');
   if (set.isBitnami && /^(?:yes|true|1)$/i.test(recovery ?? ''))
     throw refused(
-      `disasterRecovery of the chart is on: each pod that starts before the others would replace the restored data by a snapshot of the chart`,
-      `turn it off, with \`disasterRecovery.enabled=false\` in the values or \`${kubectl('set', 'env', `statefulset/${name}`, 'ETCD_DISASTER_RECOVERY=no')}\`, and plan again with the new manifest`,
+      `the chart's disasterRecovery is enabled: any pod that starts before the others would replace the restored data with one of the chart's snapshots`,
+      `disable it with \`disasterRecovery.enabled=false\` in the values or \`${kubectl('set', 'env', `statefulset/${name}`, 'ETCD_DISASTER_RECOVERY=no')}\`, then create a new plan from the updated manifest`,
     );
 }
 
-/** /livez, /version and a serializable /health answer without the other members. */
+/** /livez, /version and a serializable /health respond without the other members. */
 function needsQuorum(probe: Json | undefined): boolean {
   if (!isObject(probe)) return false;
   const words = [partOf(probe, 'httpGet', 'path') ?? '', ...listOf(partOf(probe, 'exec', 'command'))].map(textOf).join(' ').trim();
-  // Commands such as wget ask the same paths.
+  // Commands such as wget request the same paths.
   if (/(?:^|\/)(?:health|readyz)(?![\w.-])/.test(words)) return !/serializable=true|exclude=linearizable_read/.test(words);
   return /healthcheck\.sh|etcdctl\b(?!.*\bendpoint\s+status\b)/s.test(words);
 }

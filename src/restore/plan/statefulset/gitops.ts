@@ -1,8 +1,9 @@
 /**
- * How to pause the program that keeps a StatefulSet as it is in Git. It would start the pods again during a restore.
+ * Builds the commands that pause the GitOps controller of a StatefulSet, which would otherwise restart the pods during
+ * a restore.
  *
- * Sources: Argo CD, resource tracking and "Skip Application Reconcile"; Flux, `spec.suspend`. Flux takes back what kubectl
- * changes, except under the name of its own command line.
+ * Sources: Argo CD, resource tracking and "Skip Application Reconcile"; Flux, `spec.suspend`. Flux reverts changes made
+ * with kubectl, unless they use the field manager of the Flux CLI.
  */
 import { isObject, partOf, textOf } from '../../../kubernetes/manifest-draft.ts';
 import type { JsonObject } from '../../../kubernetes/types.ts';
@@ -16,14 +17,14 @@ export interface GitOps {
 
 const FLUX = { kustomize: 'kustomization.kustomize.toolkit.fluxcd.io', helm: 'helmrelease.helm.toolkit.fluxcd.io' };
 
-/** @returns those that have left their marks. Argo CD before 3.0 often leaves none */
+/** @returns the controllers whose labels or annotations are on the object. Argo CD before 3.0 often sets none */
 export function gitOpsOf(object: JsonObject): GitOps[] {
   const mark = (kind: 'labels' | 'annotations', name: string): string => {
     const marks = partOf(object, 'metadata', kind);
     return isObject(marks) ? textOf(marks[name]) : '';
   };
   const tracked = mark('annotations', 'argocd.argoproj.io/tracking-id').split(':')[0] || mark('labels', 'argocd.argoproj.io/instance');
-  // An Application in another namespace has it before its name.
+  // For an Application in another namespace, the name is prefixed with that namespace.
   const [app = '', namespace = 'argocd'] = tracked.split('_').toReversed();
   const flux = (['kustomize', 'helm'] as const).flatMap((kind) => {
     const name = mark('labels', `${kind}.toolkit.fluxcd.io/name`);

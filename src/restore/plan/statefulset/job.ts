@@ -1,6 +1,7 @@
 /**
- * The Jobs of a plan for a StatefulSet. Each runs with the rights of the pods of etcd, so that it passes the same checks of the
- * namespace and its files belong to the same user. The volume decides the node, so only tolerations are taken over.
+ * Builds the Jobs of a StatefulSet plan. Each Job runs with the privileges of the etcd pods, so that it passes the same
+ * admission checks in the namespace and its files belong to the same user. The volume determines the node, so
+ * tolerations are the only scheduling constraints that are copied.
  */
 import { isObject, listOf, partOf, textOf } from '../../../kubernetes/manifest-draft.ts';
 import type { Json, JsonObject } from '../../../kubernetes/types.ts';
@@ -9,36 +10,39 @@ import { ERRORS } from '../../../errors.ts';
 import { usageError } from '../../errors.ts';
 import type { PodMember, StatefulSetInput } from './types.ts';
 
-/** Marks the Jobs and their pods. No Service of etcd may select them. */
+/** Labels the Jobs and their pods. No etcd Service may select them. */
 export const JOB_LABEL = 'etcd-warden/restore';
-/** Where the Jobs find the Secrets that the plan names or makes. */
+/** Where the Jobs mount the Secrets that the plan references or creates. */
 export const FILES = '/etc/etcd-restore';
 const SCRATCH = '/tmp';
-/** A person must act: a usage error, no such backup, a missing key, damage, a refusal. */
+/** Exit codes that need an operator, so the Job is not retried: a usage error, no such backup, a missing key, damage or a refusal. */
 const FINAL = (['usage', 'nothing-found', 'key-missing', 'verification-failed', 'refused'] as const).map((code) => ERRORS[code].exit);
 const KEPT_S = 7 * 86_400;
-/** Only a daemon needs recorded changes that wait for the stores. Their claim can be on another node, where the Job could not start. */
+/**
+ * Only a daemon needs the change log segments that are waiting for upload. Their PVC can be on another node, where the
+ * Job could not start.
+ */
 const WAITING_CHANGES = '/var/lib/etcd-warden-changes';
 
 const OF_POD = ['imagePullSecrets', 'priorityClassName', 'runtimeClassName', 'tolerations', 'hostAliases', 'dnsConfig'];
 
 export interface JobParts {
   readonly name: string;
-  /** For the program of the image, unless there is a `command`. */
+  /** The arguments for the image's entrypoint. Ignored if `command` is set. */
   readonly args: readonly string[];
   readonly command?: readonly string[] | undefined;
-  /** Undefined = the Job needs no volume of etcd. */
+  /** Undefined if the Job needs no etcd volume. */
   readonly member: PodMember | undefined;
-  /** Mounts the configuration, the Secrets and the certificates. */
+  /** Whether to mount the configuration, the Secrets and the certificates. */
   readonly reads: boolean;
-  /** Runs beside this pod, on the only node that can mount its volume. */
+  /** The pod on whose node the Job runs, because only that node can mount the volume. */
   readonly beside?: string;
   readonly retries: number;
-  /** Its volumes must have these paths of the pods. */
+  /** Paths in the etcd pods that the Job's volumes must provide. */
   readonly paths?: readonly string[];
-  /** A password of etcd. */
+  /** The Secret projection that holds the etcd password. */
   readonly password?: JsonObject | undefined;
-  /** Runs before it, with the same volumes. */
+  /** An init container, which gets the same volumes. */
   readonly before?: { readonly name: string; readonly command: readonly string[] } | undefined;
 }
 
@@ -60,7 +64,7 @@ export function jobOf(input: StatefulSetInput, parts: JobParts): JsonObject {
       podFailurePolicy: { rules: [{ action: 'FailJob', onExitCodes: { operator: 'In', values: FINAL } }] },
       ttlSecondsAfterFinished: KEPT_S,
       template: {
-        // With a proxy beside it, the Job would not end.
+        // With a sidecar proxy, the Job would never complete.
         metadata: { labels: { ...label, ...identityLabels(set.object), 'sidecar.istio.io/inject': 'false' } },
         spec: {
           restartPolicy: 'Never',
@@ -89,7 +93,7 @@ export function jobOf(input: StatefulSetInput, parts: JobParts): JsonObject {
   };
 }
 
-/** Azure gives an identity only to pods with this label. */
+/** Azure Workload Identity applies only to pods with this label. */
 function identityLabels(object: JsonObject): JsonObject {
   const labels = partOf(object, 'spec', 'template', 'metadata', 'labels');
   return isObject(labels) ? Object.fromEntries(Object.entries(labels).filter(([name]) => name.startsWith('azure.workload.identity/'))) : {};
@@ -102,7 +106,7 @@ function beside(pod: string): JsonObject {
   };
 }
 
-/** The fields that have a value. Charts write many empty ones. */
+/** Returns the named fields that are not empty. Charts render many empty fields. */
 function picked(object: JsonObject | undefined, names: readonly string[]): JsonObject {
   return Object.fromEntries(
     names.flatMap((name) => {
@@ -118,21 +122,21 @@ function filled(object: Json | undefined): JsonObject {
   return isObject(object) ? picked(object, Object.keys(object)) : {};
 }
 
-/** @throws WardenError `usage` if only the image of etcd tells its user */
+/** @throws WardenError `usage` if only the etcd image defines the user */
 function containerSecurity({ set, owner }: StatefulSetInput): JsonObject {
   const context = filled(set.container['securityContext']);
   if (owner !== undefined) return { ...context, runAsUser: owner.uid, runAsGroup: owner.gid };
   const told = (name: string): Json | undefined => context[name] ?? partOf(set.podSpec, 'securityContext', name);
   if (told('runAsUser') !== undefined) return context;
-  // The images of etcd run as root, and that of etcd-warden does not.
+  // The etcd images run as root, but the etcd-warden image does not.
   if (told('runAsNonRoot') !== true) return { ...context, runAsUser: 0 };
   throw usageError(
-    `the StatefulSet ${set.name} has runAsNonRoot, but no runAsUser: only its image tells which user owns the files`,
-    'name the user and the group by their numbers: --owner 1001:1001',
+    `the StatefulSet ${set.name} has runAsNonRoot, but no runAsUser: only its image defines which user owns the files`,
+    'specify the numeric user and group IDs: --owner 1001:1001',
   );
 }
 
-/** A restore needs less than 256 MiB, whatever the size of the database. */
+/** A restore needs less than 256 MiB, regardless of the database size. */
 function resourcesOf({ set, warden }: StatefulSetInput): Json {
   if (warden !== undefined && isObject(warden.container['resources'])) return warden.container['resources'];
   const cpu = (kind: string): JsonObject => picked(partOf(set.container, 'resources', kind) as JsonObject | undefined, ['cpu']);
@@ -148,7 +152,7 @@ function environmentOf({ warden, secret }: StatefulSetInput, { reads }: JobParts
   return { ...(env.length === 0 ? {} : { env }), ...picked(warden?.container, ['envFrom']) };
 }
 
-/** @param volumes gets the volumes that the mounts need */
+/** @param volumes receives the volumes that the mounts need */
 function volumeMounts(input: StatefulSetInput, parts: JobParts, volumes: Map<string, JsonObject>): JsonObject[] {
   const { set, warden } = input;
   const mounts: JsonObject[] = [];
@@ -188,7 +192,7 @@ function secretSources({ secret, files, set }: StatefulSetInput, password: JsonO
   ];
 }
 
-/** The Secret that the plan makes of files of this machine. */
+/** Returns the name of the Secret that the plan creates from files on this host. */
 export function madeSecret(set: string): string {
   return `${set}-restore`;
 }

@@ -1,4 +1,4 @@
-/** Which Jobs a plan needs, and what they run. */
+/** Defines which Jobs a plan needs and what they run. */
 import { dirname } from 'node:path/posix';
 import { isObject, listOf, partOf } from '../../../kubernetes/manifest-draft.ts';
 import type { JsonObject } from '../../../kubernetes/types.ts';
@@ -10,20 +10,20 @@ import { FILES, jobOf } from './job.ts';
 import type { PlannedJob, PodMember, StatefulSetInput } from './types.ts';
 
 const NODE = '/nodejs/bin/node';
-/** A Job can fail because a node or a store does. */
+/** A Job can fail because of a node or store failure. */
 const RETRIES = 2;
-/** The image of etcd-warden has Node, but no shell. `node -e` knows `fs` without an import. */
+/** The etcd-warden image has Node but no shell. `node -e` provides `fs` without an import. */
 export const REMOVE = 'for (const path of fs.globSync(process.argv.slice(1))) { console.log(path); fs.rmSync(path, { recursive: true }) }';
 export const SET_ASIDE = 'const [, path, aside] = process.argv; if (fs.existsSync(path)) fs.renameSync(path, aside)';
 
 export interface JobPlan {
   readonly input: PlanInput;
   readonly pods: StatefulSetInput;
-  /** Part of the names of the Jobs. */
+  /** Used in the Job names. */
   readonly id: string;
 }
 
-/** Of etcd-warden in the Job. */
+/** Returns the etcd-warden arguments for the restore Job. */
 export function restoreArguments({ input, pods }: JobPlan, { name, dataDir, walDir }: PodMember): readonly string[] {
   const inPod: PlanInput = { ...input, sourceFlags: pods.flags, owner: undefined };
   return [...restoreWords(inPod, { members: [name], dataDir, walDir, here: true, replace: true }).slice(1), '--platform', 'statefulset'];
@@ -42,8 +42,8 @@ export function restoreJob(plan: JobPlan, member: PodMember): JsonObject {
 }
 
 /**
- * Older charts of Bitnami remove each pod from the cluster when it stops, and note that beside its data. A pod that reads the note
- * later deletes its data, also the restored one.
+ * Older Bitnami charts remove a pod's member from the cluster when the pod stops, and record that in a file next to the
+ * data. A pod that later finds this file deletes its data, even restored data.
  */
 function removalLog({ isBitnami, container }: EtcdStatefulSet, dataDir: string): { name: string; command: readonly string[] } | undefined {
   if (!isBitnami || partOf(container, 'lifecycle', 'preStop') === undefined) return undefined;
@@ -53,7 +53,7 @@ function removalLog({ isBitnami, container }: EtcdStatefulSet, dataDir: string):
 
 export function cleanUpJob({ pods, id }: JobPlan, member: PodMember): JsonObject {
   const { dataDir, walDir, pod, mounts } = member;
-  // The old data is inside of a mount point, and beside any other directory.
+  // The old data is inside the directory if that is a mount point, and next to it otherwise.
   const old = [dataDir, ...(walDir === undefined ? [] : [walDir])].map((path) =>
     mounts.some((mount) => mount.path === path) ? `${path}/*.before-restore-*` : `${path}.before-restore-*`,
   );
@@ -85,11 +85,11 @@ export function checkJob({ pods, id }: JobPlan): JsonObject {
 interface Access {
   readonly flags: readonly string[];
   readonly password: JsonObject | undefined;
-  /** Of certificates, in the pods. */
+  /** The certificate paths in the pods. */
   readonly paths: readonly string[];
 }
 
-/** The pods have what a client needs: certificates, and in Bitnami's chart the password of root. */
+/** Takes the client credentials from the pods: certificates, and in the Bitnami chart the root password. */
 function accessOf({ set, members, access: given }: StatefulSetInput): Access {
   const pod = podOf(set, members[0]!.pod.ordinal);
   const told = (flag: string): string | undefined => {

@@ -1,15 +1,16 @@
-/** Commands that create Jobs. Their YAML can be pasted with any indentation. */
+/** Builds the commands that create Jobs. Their YAML can be pasted with any indentation. */
 import { partOf, textOf } from '../../../kubernetes/manifest-draft.ts';
 import type { JsonObject } from '../../../kubernetes/types.ts';
 import { shortYamlOf } from '../../../kubernetes/yaml.ts';
 import { ORDINAL } from './types.ts';
 
-/** `replace --force` also takes the place of a Job that has failed. */
+/** `replace --force` also replaces a failed Job. */
 const CREATE = 'kubectl replace --force -f -';
 
 /**
- * @param manifests one for each ordinal. @param pattern the same, with {@link ORDINAL}
- * @returns one command for all if they differ only by the ordinal, else one for each
+ * @param manifests one manifest for each ordinal
+ * @param pattern the same manifest, with {@link ORDINAL} as the ordinal
+ * @returns a single command if the manifests differ only by ordinal, otherwise one command for each
  */
 export function createCommands(manifests: ReadonlyMap<string, JsonObject>, pattern: JsonObject | undefined): string[] {
   const texts = new Map([...manifests].map(([ordinal, manifest]) => [ordinal, shortYamlOf(manifest)]));
@@ -19,15 +20,16 @@ export function createCommands(manifests: ReadonlyMap<string, JsonObject>, patte
   return [`for n in ${[...texts.keys()].join(' ')}; do printf %s ${quoted(common)} | sed "s/${ORDINAL}/$n/g" | ${CREATE}; done`];
 }
 
-/** Lines that all begin alike stay valid YAML. */
+/** Starts on a new line, so that all lines get the same indentation when pasted and the YAML stays valid. */
 function quoted(text: string): string {
   return `'\n${text.replaceAll("'", `'\\''`)}'`;
 }
 
 /**
- * Shows the Jobs every few seconds until all have ended, at most for an hour, and fails unless all are complete. If one was not created,
- * it fails at once.
- * @param kubectl with the namespace. @param then runs in between
+ * Builds a command that shows the Jobs every few seconds until all have finished, for at most an hour, and fails unless
+ * all are complete. It fails immediately if a Job was not created.
+ * @param kubectl builds a kubectl command for the namespace
+ * @param then runs after the polling and before the final check
  */
 export function waitCommand(names: readonly string[], kubectl: (...words: readonly string[]) => string, then = ''): string {
   const ended = `${kubectl('get', ...names, '-o', 'jsonpath={..conditions[*].type}')} | grep -owE 'Complete|Failed' | wc -l`;

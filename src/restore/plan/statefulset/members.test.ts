@@ -12,7 +12,7 @@ const facts = (text: string, given: Parameters<typeof podsIn>[2] = {}): unknown 
   ]);
 
 describe('the members of a StatefulSet', () => {
-  test('of our chart', () => {
+  test('are found in our chart', () => {
     expect(facts(sidecarManifest())).toEqual(
       [0, 1, 2].map((n) => [
         `etcd-${n}`,
@@ -24,7 +24,7 @@ describe('the members of a StatefulSet', () => {
     );
   });
 
-  test("of Bitnami's chart, without the address of its Service", () => {
+  test('are found in the Bitnami chart, without the Service address', () => {
     const host = 'db-headless.shop.svc.cluster.local';
     expect(facts(bitnamiManifest())).toEqual(
       [0, 1, 2].map((n) => [
@@ -46,23 +46,23 @@ command:
     --initial-advertise-peer-urls http://\${HOSTNAME}.kv:2380 \\
     --advertise-client-urls http://\${HOSTNAME}.kv:2379 --initial-cluster $(/scripts/members.sh)`;
 
-  test('that a shell script starts, also if a program makes the initial cluster', () => {
+  test('are found if a shell script starts etcd, even if another script generates the initial cluster', () => {
     expect(podsIn(ownManifest(script)).initialCluster).toBe('kv-0=http://kv-0.kv:2380,kv-1=http://kv-1.kv:2380,kv-2=http://kv-2.kv:2380');
   });
 
   test.each([
-    ['of its own program', 'command: [/usr/local/bin/etcd]', ['--data-dir=/var/run/etcd', '--wal-dir=/var/run/etcd/wal']],
-    ['in separate words', 'command: [etcd]', ['--data-dir', '/var/run/etcd', '--wal-dir', '/var/run/etcd/wal']],
-    ['for the entry point of the image', '', ['--data-dir', '/var/run/etcd', '--wal-dir', '/var/run/etcd/wal']],
+    ['for the etcd binary', 'command: [/usr/local/bin/etcd]', ['--data-dir=/var/run/etcd', '--wal-dir=/var/run/etcd/wal']],
+    ['as separate arguments', 'command: [etcd]', ['--data-dir', '/var/run/etcd', '--wal-dir', '/var/run/etcd/wal']],
+    ['for the image entrypoint', '', ['--data-dir', '/var/run/etcd', '--wal-dir', '/var/run/etcd/wal']],
     ['in a script', 'command: [sh, -c, "exec etcd $0 $*"]', []],
-  ])('whose data directory is called etcd, with flags %s', (_, start, places) => {
+  ])('are found if the data directory is named etcd, with flags %s', (_, start, places) => {
     const flags = ['--name=kv-0', '--initial-advertise-peer-urls=http://kv-0.kv:2380', ...places, '--log-level=info'];
     const command = start.replace('$0 $*', `${flags.join(' ')} --data-dir /var/run/etcd --wal-dir /var/run/etcd/wal`);
     const text = ownManifest(`${command}\nargs: ${JSON.stringify(flags)}`, { replicas: 1 });
     expect(podsIn(text).members).toMatchObject([{ name: 'kv-0', dataDir: '/var/run/etcd', walDir: '/var/run/etcd/wal' }]);
   });
 
-  test('after it was scaled down to nothing', () => {
+  test('are found after it was scaled to zero', () => {
     const text = bitnamiManifest().replace('replicas: 3', 'replicas: 0');
     expect(podsIn(text).members).toHaveLength(3);
     expect(() => podsIn(ownManifest(script, { replicas: 0 }))).toThrow('the StatefulSet kv has no replicas, so its members are unknown');
@@ -70,19 +70,19 @@ command:
     expect(podsIn(ownManifest(script, { replicas: 0 }), {}, three).members.map(({ pod }) => pod.name)).toEqual(['kv-0', 'kv-1', 'kv-2']);
   });
 
-  test('with names that only the user knows', () => {
+  test('can have names that only the user knows', () => {
     const given = { initialCluster: 'm1=http://kv-0.kv:2380,m2=http://kv-1.kv:2380', dataDir: '/var/run/etcd/{member}' };
     expect(podsIn(ownManifest('command: [/start]'), {}, given).members.map(({ name, pod, dataDir }) => [name, pod.name, dataDir])).toEqual([
       ['m1', 'kv-0', '/var/run/etcd/m1'],
       ['m2', 'kv-1', '/var/run/etcd/m2'],
     ]);
     expect(() => podsIn(ownManifest('command: [/start]'), {}, { ...given, initialCluster: 'm1=http://10.0.0.1:2380' })).toThrow(
-      '--initial-cluster has the member m1, which is no pod of the StatefulSet kv',
+      '--initial-cluster lists member m1, which is not a pod of the StatefulSet kv',
     );
   });
 });
 
-describe('what the manifest does not tell is asked for by its name', () => {
+describe('the error for an incomplete manifest names what is missing', () => {
   const flags = (...words: readonly string[]): string => ownManifest(`command: [etcd]\nargs: ${JSON.stringify(words)}\n${ENV}`);
   const ENV = `env:
 - { name: NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
@@ -107,7 +107,11 @@ describe('what the manifest does not tell is asked for by its name', () => {
       /data-dir of kv-0: it depends on the variable PLACE, which comes from the ConfigMap settings/,
       /--data-dir PATH/,
     ],
-    [[name, urls, '--data-dir=kv.etcd'], /the data-dir of kv-0 is kv\.etcd, below a folder/, /--data-dir PATH/],
+    [
+      [name, urls, '--data-dir=kv.etcd'],
+      /the data-dir of kv-0 is the relative path kv\.etcd, and the manifest does not set a working directory/,
+      /--data-dir PATH/,
+    ],
     [[name, urls, '--data-dir=/data'], /\/data of kv-0 is not in a volume: Kubernetes deletes it with the pod/, /--data-dir/],
   ])('%j', (words, message, hint) => {
     expect(() => podsIn(flags(...words))).toThrow(
@@ -115,14 +119,14 @@ describe('what the manifest does not tell is asked for by its name', () => {
     );
   });
 
-  test('a volume that dies with the pod', () => {
+  test('a volume that is deleted with the pod is refused', () => {
     const text = flags(name, urls, '--data-dir=/var/run/etcd/a')
       .replace('volumeClaimTemplates: [{ metadata: { name: data } }]', '')
       .replace('      containers:', '      volumes: [{ name: data, emptyDir: {} }]\n      containers:');
-    expect(() => podsIn(text)).toThrow('/var/run/etcd/a of kv-0 is in the volume data, which is no claim but emptyDir');
+    expect(() => podsIn(text)).toThrow('/var/run/etcd/a of kv-0 is in the volume data, which is of type emptyDir, not a PVC');
   });
 
-  test('a manifest without etcd, or with two', () => {
+  test('a manifest with no etcd StatefulSet, or with two, is refused', () => {
     expect(() => podsIn('kind: Deployment\nmetadata: { name: a }')).toThrow('the manifest has no StatefulSet, but Deployment');
     expect(() => podsIn(ownManifest('').replaceAll('etcd', 'redis'))).toThrow('no container of the StatefulSet kv runs etcd');
     expect(() => podsIn(`${sidecarManifest()}---\n${bitnamiManifest()}`)).toThrow(
@@ -131,7 +135,7 @@ describe('what the manifest does not tell is asked for by its name', () => {
   });
 });
 
-describe('a StatefulSet that could not start after the restore is refused', () => {
+describe('a StatefulSet that would not start after the restore is refused', () => {
   const refusal = (text: string, members = 3): void => refuseUnstartable(podsIn(text).set, members);
   const own = (probe: string, spec = 'podManagementPolicy: OrderedReady'): string =>
     ownManifest(
@@ -151,14 +155,14 @@ describe('a StatefulSet that could not start after the restore is refused', () =
     ['{ tcpSocket: { port: 2379 } }', false],
   ])('OrderedReady with the readiness probe %s: %s', (probe, isRefused) => {
     const reason = /starts kv-1 only when kv-0 is ready, and the readinessProbe of kv-0 needs a quorum/;
-    // It is the default.
+    // OrderedReady is the default policy.
     for (const spec of ['podManagementPolicy: OrderedReady', ''])
       if (isRefused) expect(() => refusal(own(probe, spec))).toThrow(reason);
       else refusal(own(probe, spec));
     refusal(own(probe), 1);
   });
 
-  test("the disaster recovery of Bitnami's chart would replace the restored data", () => {
+  test('disaster recovery in the Bitnami chart would replace the restored data', () => {
     refusal(bitnamiManifest());
     refusal(bitnamiManifest({ env: "            - { name: ETCD_DISASTER_RECOVERY, value: 'no' }" }));
     expect(() => refusal(bitnamiManifest({ env: "            - { name: ETCD_DISASTER_RECOVERY, value: 'yes' }" }))).toThrow(

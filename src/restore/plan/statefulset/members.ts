@@ -1,4 +1,4 @@
-/** Finds the members of a StatefulSet: what the user names comes first, then what the pods are told. */
+/** Determines the members of a StatefulSet. Values from the user take precedence over the settings of the pods. */
 import { isAbsolute, join } from 'node:path/posix';
 import { textOf } from '../../../kubernetes/manifest-draft.ts';
 import { type ClaimMount, type EtcdPod, type EtcdStatefulSet, podOf, required } from '../../../platform/statefulset/read.ts';
@@ -23,17 +23,17 @@ export interface FoundMembers {
   readonly initialCluster: string;
 }
 
-/** @throws WardenError `usage` for what the manifest does not tell, `refused` if the data is not on a claim */
+/** @throws WardenError `usage` if the manifest lacks a required value, `refused` if the data is not on a PVC */
 export function membersOf(set: EtcdStatefulSet, given: GivenPlaces): FoundMembers {
   const named = given.initialCluster === undefined ? undefined : parseInitialCluster(given.initialCluster);
   const pods = podsOf(set, named);
   const members = pods.map((pod) => memberOf(set, pod, named, given));
   const initialCluster = formatInitialCluster(new Map(members.map(({ name, peerUrls }) => [name, peerUrls])));
-  parseInitialCluster(initialCluster); // two members with the same name or URL
+  parseInitialCluster(initialCluster); // rejects two members with the same name or URL
   return { members, pattern: patternOf(set, members, given), initialCluster };
 }
 
-/** The places of the data, as a plan for machines has them too. These volumes were not looked into. */
+/** Returns the data locations in the form that a plan for hosts uses. The contents of the volumes are unknown. */
 export function targetsOf(members: readonly PodMember[]): (PlanTarget & { readonly here: false })[] {
   return members.map(({ name, dataDir, walDir, clientUrls }) => ({
     member: name,
@@ -55,14 +55,14 @@ function podsOf(set: EtcdStatefulSet, named: InitialCluster | undefined): EtcdPo
         .find((text) => /^\d+$/.test(text));
       if (ordinal !== undefined) return podOf(set, ordinal);
       throw usageError(
-        `--initial-cluster has the member ${name}, which is no pod of the StatefulSet ${set.name}`,
-        `name the members by their pods: ${exampleOf(set)}`,
+        `--initial-cluster lists member ${name}, which is not a pod of the StatefulSet ${set.name}`,
+        `use the pod names as member names: ${exampleOf(set)}`,
       );
     });
   const told = pod(0).setting('initial-cluster');
   const count = set.replicas > 0 || told === undefined || unknownIn(told) !== undefined ? set.replicas : parseInitialCluster(told).size;
   if (count > 0) return Array.from({ length: count }, (_, index) => pod(index));
-  throw usageError(`the StatefulSet ${set.name} has no replicas, so its members are unknown`, `name them: ${exampleOf(set)}`);
+  throw usageError(`the StatefulSet ${set.name} has no replicas, so its members are unknown`, `list the members: ${exampleOf(set)}`);
 }
 
 function exampleOf(set: EtcdStatefulSet): string {
@@ -87,7 +87,7 @@ function memberOf(set: EtcdStatefulSet, pod: EtcdPod, named: InitialCluster | un
   };
 }
 
-/** Both flags of etcd tell them. */
+/** Either --initial-advertise-peer-urls or --initial-cluster provides the peer URLs. */
 function peerUrlsOf(set: EtcdStatefulSet, pod: EtcdPod, name: string): readonly string[] {
   const advertised = pod.setting('initial-advertise-peer-urls');
   if (advertised !== undefined && unknownIn(advertised) === undefined) return urlsIn(advertised);
@@ -96,7 +96,7 @@ function peerUrlsOf(set: EtcdStatefulSet, pod: EtcdPod, name: string): readonly 
   return listed ?? urlsIn(required(pod, 'initial-advertise-peer-urls', exampleOf(set)));
 }
 
-/** Bitnami's pods advertise their Service too, which may lead to any member. */
+/** Bitnami pods also advertise their Service, which may route to any member. */
 function clientUrlsOf(pod: EtcdPod): readonly string[] {
   const told = pod.setting('advertise-client-urls') ?? '';
   const urls = urlsIn(told).filter((url) => unknownIn(url) === undefined);
@@ -116,8 +116,8 @@ function placeOf(set: EtcdStatefulSet, pod: EtcdPod, member: string, flag: strin
   if (isAbsolute(told)) return join(told, '.').replace(/(?<=.)\/$/, '');
   if (folder !== '') return join(folder, told);
   throw usageError(
-    `the ${flag} of ${pod.name} is ${told}, below a folder that the manifest does not name`,
-    `give the whole path: --${flag} PATH`,
+    `the ${flag} of ${pod.name} is the relative path ${told}, and the manifest does not set a working directory`,
+    `specify the absolute path: --${flag} PATH`,
   );
 }
 
@@ -127,12 +127,12 @@ function mountOf(pod: EtcdPod, path: string): ClaimMount {
     .toSorted((a, b) => b.path.length - a.path.length);
   if (mount?.claim !== undefined) return mount;
   throw refused(
-    `${path} of ${pod.name} is ${mount === undefined ? 'not in a volume' : `in the volume ${mount.volume}, which is no claim but ${mount.kind}`}: Kubernetes deletes it with the pod, so a restore there would be lost`,
-    'if etcd uses another directory, name it with --data-dir; otherwise give the StatefulSet a volumeClaimTemplate',
+    `${path} of ${pod.name} is ${mount === undefined ? 'not in a volume' : `in the volume ${mount.volume}, which is of type ${mount.kind}, not a PVC`}: Kubernetes deletes it with the pod, so a restore there would be lost`,
+    'if etcd uses a different directory, specify it with --data-dir; otherwise add a volumeClaimTemplate to the StatefulSet',
   );
 }
 
-/** One text for all pods is possible only if everything follows from their number. */
+/** One template can serve all pods only if everything follows from the ordinal. */
 function patternOf(set: EtcdStatefulSet, members: readonly PodMember[], given: GivenPlaces): PodMember | undefined {
   const isRegular = members.every(({ name, pod }) => name === pod.name);
   if (members.length < 2 || !isRegular || JSON.stringify(set.object).includes(ORDINAL)) return undefined;

@@ -20,19 +20,19 @@ const jobsOf = ({ jobs = [] }: RestorePlan, step: PlannedJob['step']): JsonObjec
 const podOf = (job: JsonObject | undefined): JsonObject => partOf(job, 'spec', 'template', 'spec') as JsonObject;
 const containerOf = (job: JsonObject | undefined): JsonObject => (podOf(job)['containers'] as JsonObject[])[0]!;
 
-/** A command that waits for something else than the test gives must not go on for ever. */
+/** Runs with a timeout, so that a command waiting for output that the test does not provide cannot hang. */
 function shell(...lines: readonly string[]): string {
   return execFileSync('sh', ['-c', lines.join('\n')], { encoding: 'utf8', timeout: 10_000 });
 }
 
-/** Runs the commands with a kubectl that prints the manifests it gets, and says that all Jobs are complete. */
+/** Runs the commands with a fake kubectl that prints the manifests it receives and reports all Jobs as complete. */
 function created(commands: readonly string[], indent = ''): Json[] {
   const kubectl = 'kubectl() { case "$*" in "replace "*) cat; echo; echo ---;; *jsonpath*) echo Complete Complete Complete;; esac; }';
   return readManifests(shell([kubectl, ...commands].join('\n').replaceAll(/^/gm, indent)), 'the output');
 }
 
 describe('the steps', () => {
-  test('stop all pods before the first volume is restored, and let clients in after the check', () => {
+  test('stop all pods before the first volume is restored, and start the clients after the check', () => {
     const plan = planRestore(plannedInPods(sidecarManifest()));
     expect(names(plan)).toEqual([
       'pause-gitops',
@@ -54,21 +54,21 @@ describe('the steps', () => {
     ]);
   });
 
-  test('begin with a fresh backup if the pods can remove their members', () => {
+  test('start with a fresh backup if the pods can remove their members', () => {
     const plan = planRestore(plannedInPods(bitnamiManifest()));
     expect(names(plan)[0]).toBe('backup');
     expect(stepOf(plan, 'stop-etcd').commands[0]).toBe('kubectl -n shop scale statefulset/db --replicas=0');
   });
 
-  test('tell how to reach another cluster than that of the current context', () => {
+  test('explain how to target a cluster other than the current context', () => {
     const [first] = planRestore(plannedInPods(bitnamiManifest())).steps;
     const [sentence, line = ''] = first!.notes[0]!.split('\n');
-    expect(sentence).toContain('the current context of kubectl');
-    // The function of the shell must not call itself.
+    expect(sentence).toContain('the current kubectl context');
+    // The shell function must not call itself.
     expect(shell('command() { echo "$@"; }', line, 'kubectl -n shop get pods')).toBe('kubectl --context=CONTEXT -n shop get pods\n');
   });
 
-  test('take it where the addresses of the pods are known', () => {
+  test('take the backup where the pod addresses are reachable', () => {
     const backup = (manifest: string): readonly string[] =>
       stepOf(planRestore(plannedInPods(`${bitnamiManifest()}---\n${manifest}`)), 'backup').commands;
     const pod = '{ spec: { containers: [{ name: warden, image: r.example.org/etcd-warden:1 }] } }';
@@ -81,7 +81,7 @@ describe('the steps', () => {
     );
   });
 
-  test('pause the program that has left its marks on the StatefulSet', () => {
+  test('pause the GitOps controller whose labels or annotations are on the StatefulSet', () => {
     const marked = (metadata: string): readonly string[] =>
       stepOf(planRestore(plannedInPods(bitnamiManifest().replace('namespace: shop', `namespace: shop, ${metadata}`))), 'pause-gitops')
         .commands;
@@ -103,15 +103,15 @@ describe('the steps', () => {
 describe('the commands that create the Jobs', () => {
   test.each([
     ['our chart', sidecarManifest(), ['restore', 'clean-up']],
-    ["Bitnami's chart", bitnamiManifest(), ['restore', 'check', 'clean-up']],
-  ] as const)('make the Jobs of the JSON, also when they are pasted with their indentation: %s', (_name, manifest, steps) => {
+    ['the Bitnami chart', bitnamiManifest(), ['restore', 'check', 'clean-up']],
+  ] as const)('create the Jobs in the JSON output, even when pasted with indentation: %s', (_name, manifest, steps) => {
     const plan = planRestore(plannedInPods(manifest));
     expect([...new Set(plan.jobs?.map(({ step }) => step))]).toEqual(steps);
     for (const step of steps)
       for (const indent of ['', '    ']) expect(created(stepOf(plan, step).commands, indent)).toEqual(jobsOf(plan, step));
   });
 
-  test('are separate if the names of members do not follow from their pods', () => {
+  test('are separate if the member names do not follow from the pod names', () => {
     const text = ownManifest(`command: [sh, -c]
 args: ['etcd --name m$\{HOSTNAME##*-} --data-dir /var/run/etcd/data --initial-advertise-peer-urls http://$HOSTNAME.kv:2380']`);
     const plan = planRestore(plannedInPods(text));
@@ -128,16 +128,16 @@ describe('the command that waits for Jobs', () => {
     return shell(kubectl, 'seq() { echo 1 2 3; }; sleep() { :; }', wait);
   };
 
-  test('shows them until all have ended, whether they failed or not', () => {
+  test('shows the Jobs until all have finished, whether or not they failed', () => {
     for (const all of ['SuccessCriteriaMet Complete Complete Complete', 'Complete FailureTarget Failed Complete'])
       expect(outcome(all)).toBe('get\nwait\n');
   });
 
-  test('ends at once if a Job was not created', () => {
+  test('exits immediately if a Job was not created', () => {
     expect(shell('kubectl() { echo "$1"; false; }', 'sleep() { :; }', `${wait} || echo failed`)).toBe('get\nwait\nfailed\n');
   });
 
-  test('ends if they never do', () => {
+  test('gives up if the Jobs never finish', () => {
     expect(outcome('SuccessCriteriaMet Complete FailureTarget Failed')).toBe('get\nget\nget\nwait\n');
   });
 });
@@ -145,7 +145,7 @@ describe('the command that waits for Jobs', () => {
 describe('a Job', () => {
   const [first, second] = jobsOf(planRestore(plannedInPods(sidecarManifest())), 'restore');
 
-  test('restores one volume from one backup, which all Jobs name', () => {
+  test('restores one volume from the backup that all Jobs share', () => {
     expect(containerOf(second)['args']).toEqual([
       'restore',
       PLANNED_ID,
@@ -167,7 +167,7 @@ describe('a Job', () => {
     expect(containerOf(second)['volumeMounts']).toContainEqual({ name: 'data', mountPath: '/var/lib/etcd' });
   });
 
-  test('has the rights, the user and the configuration of the pod, and no Service of etcd selects it', () => {
+  test('has the privileges, user and configuration of the pod, and is not selected by any etcd Service', () => {
     expect(podOf(first)['securityContext']).toMatchObject({
       runAsNonRoot: true,
       runAsUser: 65532,
@@ -189,21 +189,21 @@ describe('a Job', () => {
     });
   });
 
-  describe('beside a daemon in a Deployment', () => {
+  describe('with a daemon in a Deployment', () => {
     const planned = (container: string, volumes = '[]'): RestorePlan => {
       const spec = `{ containers: [{ name: etcd-warden, image: w, ${container} }], volumes: ${volumes} }`;
       const daemon = `{ kind: Deployment, metadata: { name: w }, spec: { template: { spec: ${spec} } } }`;
       return planRestore(plannedInPods(`${bitnamiManifest()}---\n${daemon}`));
     };
 
-    test('mounts no claim for changes that wait, because it can be on another node', () => {
+    test('does not mount the PVC for pending changes, because it can be on another node', () => {
       const mounts = '[{ name: changes, mountPath: /var/lib/etcd-warden-changes }, { name: backups, mountPath: /backups }]';
       const volumes = ['changes', 'backups'].map((name) => `{ name: ${name}, persistentVolumeClaim: { claimName: ${name} } }`);
       const [job] = jobsOf(planned(`volumeMounts: ${mounts}`, `[${volumes.join(', ')}]`), 'restore');
       expect((podOf(job)['volumes'] as JsonObject[]).map(({ name }) => name)).toEqual(['data', 'backups', 'restore-scratch']);
     });
 
-    test('has its variables, and the plan says which of them are secret', () => {
+    test("gets the daemon's environment variables, and the plan lists the secret ones", () => {
       const values = { HTTPS_PROXY: 'http://me:pw@proxy', NO_PROXY: 'a:1', AWS_SECRET_ACCESS_KEY: 'abc', A_TOKEN: '/run/token' };
       const env = Object.entries(values).map(([name, value]) => ({ name, value }));
       const plan = planned(`env: ${JSON.stringify(env)}`);
@@ -212,7 +212,7 @@ describe('a Job', () => {
     });
   });
 
-  test('keeps tolerations, and leaves the node to the volume', () => {
+  test('keeps the tolerations, and lets the volume determine the node', () => {
     const text = ownManifest(
       'command: [etcd]\nargs: [--name=kv-0, --data-dir=/var/run/etcd/a, --initial-advertise-peer-urls=http://kv-0.kv:2380]',
       { replicas: 1 },
@@ -236,14 +236,14 @@ securityContext: ${security}`,
     return containerOf(jobsOf(planRestore(plannedInPods(text, { owner })), 'restore')[0])['securityContext'];
   };
 
-  test('runs as the user of etcd, who is root if nothing says otherwise', () => {
+  test('runs as the etcd user, which defaults to root', () => {
     expect(user('{}')).toEqual({ runAsUser: 0 });
     expect(user('{ runAsUser: 7 }')).toEqual({ runAsUser: 7 });
     expect(user('{ runAsNonRoot: true }', { uid: 1001, gid: 1002 })).toEqual({ runAsNonRoot: true, runAsUser: 1001, runAsGroup: 1002 });
     expect(() => user('{ runAsNonRoot: true }')).toThrow('the StatefulSet kv has runAsNonRoot, but no runAsUser');
   });
 
-  test('gets files of this machine and credentials through Secrets', () => {
+  test('gets local files and credentials through Secrets', () => {
     const plan = planRestore(
       plannedInPods(bitnamiManifest(), {
         secret: 'store-keys',
@@ -263,7 +263,7 @@ securityContext: ${security}`,
     expect(stepOf(plan, 'clean-up').commands.at(-1)).toBe('kubectl -n shop delete secret db-restore');
   });
 
-  test("that checks Bitnami's cluster logs in with the password of its Secret", () => {
+  test('that checks a Bitnami cluster authenticates with the password from its Secret', () => {
     const [job] = jobsOf(planRestore(plannedInPods(bitnamiManifest())), 'check');
     expect(containerOf(job)['args']).toEqual(
       expect.arrayContaining(['--user', 'root', '--password-file', '/etc/etcd-restore/etcd-password']),
@@ -272,7 +272,7 @@ securityContext: ${security}`,
     expect(podOf(job)['volumes']).not.toContainEqual(expect.objectContaining({ name: 'data' }));
   });
 
-  test('that checks a cluster with TLS has the certificates of the pods', () => {
+  test('that checks a TLS cluster has the certificates of the pods', () => {
     const certs = '/opt/bitnami/etcd/certs/client';
     const env = ['ETCD_TRUSTED_CA_FILE: ca.crt', 'ETCD_CERT_FILE: tls.crt', 'ETCD_KEY_FILE: tls.key'].map((line) => {
       const [name, file] = line.split(': ');
@@ -297,7 +297,7 @@ securityContext: ${security}`,
     expect((podOf(job)['volumes'] as JsonObject[]).map(({ name }) => name)).toEqual(['tls', 'login', 'restore-scratch']);
   });
 
-  test("of Bitnami's older charts sets the note aside by which a pod would delete its data", () => {
+  test('for an older Bitnami chart moves aside the file that would make a pod delete its data', () => {
     const before = (extra: string): unknown =>
       podOf(jobsOf(planRestore(plannedInPods(bitnamiManifest({ extra }))), 'restore')[0])['initContainers'];
     expect(before('')).toBeUndefined();
@@ -315,7 +315,7 @@ securityContext: ${security}`,
   });
 });
 
-test('the scripts for Node remove old directories only, and set a note aside if there is one', () => {
+test('the Node scripts remove only old directories, and move a file aside if it exists', () => {
   const folder = temporaryFolder('statefulset');
   const at = (name: string): string => join(folder, name);
   const node = (...words: readonly string[]): void => void execFileSync(process.execPath, ['-e', ...words], { timeout: 10_000 });
@@ -332,13 +332,13 @@ test('the scripts for Node remove old directories only, and set a note aside if 
   }
 });
 
-test('a cluster with keys of Kubernetes also needs restarts of what caches them', () => {
+test('a plan for a cluster with Kubernetes keys also restarts the caching clients', () => {
   expect(names(planRestore(plannedInPods(sidecarManifest(), {}, { source: plannedSource({ kubernetes: true }) })))).toContain(
     'restart-caches',
   );
 });
 
-test('the plan survives JSON', () => {
+test('the plan survives a JSON round trip', () => {
   const plan = planRestore(plannedInPods(bitnamiManifest()));
   expect(JSON.parse(JSON.stringify(plan))).toEqual(plan);
 });

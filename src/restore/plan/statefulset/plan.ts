@@ -1,4 +1,4 @@
-/** The part of a plan that differs for a StatefulSet. Pure. */
+/** Builds the parts of a plan that are specific to a StatefulSet. This module is pure. */
 import { command } from '../../../quote.ts';
 import { memberPlans } from '../members.ts';
 import type { PlanInput, PlanParts, RaisedRevisions } from '../types.ts';
@@ -6,7 +6,7 @@ import { type JobPlan, jobsOf, restoreArguments } from './jobs.ts';
 import { statefulSetSteps } from './steps.ts';
 import type { StatefulSetInput } from './types.ts';
 
-/** Of the cluster id, which differs for each backup and attempt. */
+/** The number of cluster ID digits in the Job names. The cluster ID differs for each backup and attempt. */
 const ID_LETTERS = 6;
 
 export function planStatefulSet(input: PlanInput, pods: StatefulSetInput, revisions: RaisedRevisions): PlanParts {

@@ -1,4 +1,4 @@
-/** The steps of a restore in a StatefulSet. All commands run where kubectl reaches the cluster. */
+/** Builds the steps of a restore in a StatefulSet. All commands run on a host where kubectl can reach the cluster. */
 import { isObject, partOf, textOf } from '../../../kubernetes/manifest-draft.ts';
 import type { JsonObject } from '../../../kubernetes/types.ts';
 import { kubectlFor } from '../../../platform/statefulset/hosts.ts';
@@ -14,7 +14,7 @@ import { createCommands, nameOfJob, waitCommand } from './manifest-text.ts';
 import type { PlannedJob, StatefulSetInput } from './types.ts';
 import { openSecrets } from './warden.ts';
 
-const KUBECTL = 'a machine with kubectl';
+const KUBECTL = 'a host with kubectl';
 const EXAMPLES = [argoOf('argocd', 'NAME'), fluxOf('helmrelease', 'NAMESPACE', 'NAME')];
 
 export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], revisions: RaisedRevisions): PlanStep[] {
@@ -33,41 +33,41 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
     pauseGitOps(gitOps),
     step({
       name: 'keep-claims',
-      title: 'let the volumes stay when the pods go',
-      why: 'with the policy Delete, Kubernetes would delete them with the pods',
+      title: 'retain the PVCs when the pods are removed',
+      why: 'with the retention policy Delete, Kubernetes would delete the PVCs along with the pods',
       where: KUBECTL,
       commands: [kubectl('patch', object, ...policy({ whenDeleted: 'Retain', whenScaled: 'Retain' }))],
-      answer: '"patched", also "(no change)"',
+      answer: '"patched", possibly with "(no change)"',
     }),
     step({
       name: 'stop-clients',
       title: 'stop everything that writes to this cluster',
-      why: 'the restore would lose new writes, and clients would act on a half-restored cluster',
+      why: 'new writes would be lost in the restore, and clients would act on a partially restored cluster',
       where: WHERE_PHRASES.clients,
     }),
     step({
       name: 'stop-etcd',
-      title: 'stop every etcd',
-      why: 'a volume can be mounted twice on one node, so no pod may be left when it is restored',
+      title: 'stop all etcd pods',
+      why: 'two pods on the same node can mount the same volume, so all etcd pods must be gone before the volumes are restored',
       where: KUBECTL,
       commands: [kubectl('scale', object, '--replicas=0'), gone],
-      answer: '"condition met" for each pod that ran',
+      answer: '"condition met" for each pod that was running',
       notes: [
-        `a pod on a dead node stays Terminating. Make sure that the machine is off, and only then remove the pod:\n${kubectl('delete', '--force', 'pod', 'NAME')}`,
+        `a pod on a dead node stays Terminating. Make sure that the node is powered off, and only then force-delete the pod:\n${kubectl('delete', '--force', 'pod', 'NAME')}`,
       ],
     }),
     ...makeSecret(pods, kubectl),
     step({
       name: 'restore',
       title: 'restore each volume',
-      why: 'each Job builds the new directory beside the old one, and verifies the backup. Only then the new directory takes its place, and the old one is kept',
+      why: 'each Job builds the new data directory next to the old one and verifies the backup. Only then does it swap in the new directory. The old directory is kept',
       where: KUBECTL,
       commands: [...guarded(gone, createCommands(...manifests(plan, jobs, 'restore'))), waitCommand(names, kubectl)],
       answer: '"condition met" for each Job',
       notes: [
-        ...(secrets.length === 0 ? [] : [`keep this plan secret: like the manifest, it has the values of ${secrets.join(', ')}`]),
+        ...(secrets.length === 0 ? [] : [`keep this plan secret: like the manifest, it contains the values of ${secrets.join(', ')}`]),
         [
-          'if a Job does not end, its log or its events tell why. Correct that, and repeat the step',
+          'if a Job does not complete, check its logs and events. Fix the cause and rerun this step',
           kubectl('logs', '--prefix', '--tail=20', '-l', `${JOB_LABEL}=${pods.set.name}`),
           kubectl('describe', 'job,pod', '-l', `${JOB_LABEL}=${pods.set.name}`),
         ].join('\n'),
@@ -75,8 +75,8 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
     }),
     step({
       name: 'start-etcd',
-      title: 'start every etcd',
-      why: 'the pods need no other settings: etcd takes the members from the restored directory',
+      title: 'start all etcd pods',
+      why: 'the pods need no configuration changes: etcd reads the membership from the restored data directory',
       where: KUBECTL,
       commands: [
         kubectl('scale', object, `--replicas=${count}`),
@@ -88,14 +88,14 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
     step({
       name: 'start-clients',
       title: 'start the clients',
-      why: 'not before the check, which cannot tell new writes from wrong data',
+      why: 'do this only after the check, which cannot distinguish new writes from incorrect data',
       where: WHERE_PHRASES.sameClients,
     }),
     ...(input.source.kubernetes === true ? [restartCaches(revisions, 'API servers')] : []),
     step({
       name: 'resume-gitops',
-      title: gitOps.length === 0 ? 'let Argo CD or Flux go on, if you paused one' : `let ${programs(gitOps)} go on`,
-      why: 'until then, it applies no changes',
+      title: gitOps.length === 0 ? 'resume Argo CD or Flux, if you paused it' : `resume ${programs(gitOps)}`,
+      why: 'it applies no changes while it is paused',
       where: KUBECTL,
       commands: gitOps.flatMap(({ resume }) => resume),
       ...(gitOps.length === 0
@@ -104,8 +104,8 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
     }),
     step({
       name: 'clean-up',
-      title: 'some days later, if all is well: remove the old directories',
-      why: 'until then, they are the way back. They hold all data of the old cluster',
+      title: 'after a few days, if the cluster is healthy: remove the old data directories',
+      why: 'until then, you need them to roll back. They contain all data of the old cluster',
       where: KUBECTL,
       commands: [
         ...createCommands(...manifests(plan, jobs, 'clean-up')),
@@ -117,17 +117,17 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
   return [{ ...first, notes: [contextNote(pods.set.namespace), ...first.notes] }, ...others];
 }
 
-/** A manifest does not tell its cluster. With the wrong one, the plan would stop another etcd. */
+/** A manifest does not identify its Kubernetes cluster. In the wrong context, the plan would stop a different etcd. */
 function contextNote(namespace: string | undefined): string {
   const given = namespace === undefined ? 'context and namespace' : 'context';
-  return `all steps use the current ${given} of kubectl. For another cluster, enter this first in the same shell:\nkubectl() { command kubectl --context=CONTEXT "$@"; }`;
+  return `all steps use the current kubectl ${given}. To target a different cluster, first run this in the same shell:\nkubectl() { command kubectl --context=CONTEXT "$@"; }`;
 }
 
 function policy(persistentVolumeClaimRetentionPolicy: JsonObject): string[] {
   return ['--type=merge', '-p', JSON.stringify({ spec: { persistentVolumeClaimRetentionPolicy } })];
 }
 
-/** The next command runs only if no pod is left. */
+/** Makes each command run only if no pod is left. */
 function guarded(gone: string, [first = '', ...others]: readonly string[]): string[] {
   return [`${gone} && ${first}`, ...others.map((each) => `${gone} && ${each}`)];
 }
@@ -144,21 +144,21 @@ function manifests(plan: JobPlan, jobs: readonly PlannedJob[], wanted: 'restore'
 function backupFirst(plan: JobPlan, kubectl: (...words: readonly string[]) => string): PlanStep {
   return step({
     name: 'backup',
-    title: 'take a fresh backup, if a member still answers',
-    why: "a pod of Bitnami's chart can remove its member from the cluster when it stops, so the old directories alone may be no way back",
+    title: 'take a fresh backup, if a member still responds',
+    why: 'a pod of the Bitnami chart can remove its member from the cluster when it stops, so the old data directories alone may not be enough to roll back',
     ...backupWays(plan, kubectl),
   });
 }
 
-/** The configuration of a container of etcd-warden names the pods, which other machines cannot reach. */
+/** The configuration in an etcd-warden container uses pod addresses, which other hosts cannot reach. */
 function backupWays(
   { pods, input }: JobPlan,
   kubectl: (...words: readonly string[]) => string,
 ): Pick<PlanStep, 'where' | 'commands' | 'answer'> {
   const { warden, backup, flags } = pods;
-  if (warden === undefined || !flags.includes('--config')) return { where: 'this machine', commands: [backup], answer: '"complete"' };
+  if (warden === undefined || !flags.includes('--config')) return { where: 'this host', commands: [backup], answer: '"complete"' };
   if (warden.workload.startsWith('cronjob/')) {
-    // With a name of the restore, the finished Job of an earlier plan would pass for the fresh backup.
+    // If the Job were named after the restore, the finished Job from an earlier plan would be mistaken for the fresh backup.
     const name = `etcd-backup-${input.time.replaceAll(/\D/g, '')}`;
     const commands = [kubectl('create', 'job', name, `--from=${warden.workload}`), waitCommand([`job/${name}`], kubectl)];
     return { where: KUBECTL, commands, answer: '"condition met"' };
@@ -175,7 +175,7 @@ function programs(gitOps: ReturnType<typeof gitOpsOf>): string {
 }
 
 function pauseGitOps(gitOps: ReturnType<typeof gitOpsOf>): PlanStep {
-  const common = { name: 'pause-gitops', why: 'it would start the pods again during the restore', where: KUBECTL };
+  const common = { name: 'pause-gitops', why: 'it would restart the pods during the restore', where: KUBECTL };
   if (gitOps.length > 0) return step({ ...common, title: `pause ${programs(gitOps)}`, commands: gitOps.flatMap(({ pause }) => pause) });
   return step({
     ...common,
@@ -190,14 +190,14 @@ function makeSecret({ files, set }: StatefulSetInput, kubectl: (...words: readon
   return [
     step({
       name: 'create-secret',
-      title: 'give the Jobs the files that they need',
-      why: 'the manifests of the Jobs hold no secrets',
-      where: 'this machine',
+      title: 'create a Secret with the files that the Jobs need',
+      why: 'the Job manifests contain no secrets',
+      where: 'this host',
       commands: [
         kubectl('create', 'secret', 'generic', madeSecret(set.name), ...files.map(({ key, path }) => `--from-file=${key}=${path}`)),
       ],
       answer: '"created"',
-      notes: [`if it exists from an earlier try, remove it first:\n${kubectl('delete', 'secret', madeSecret(set.name))}`],
+      notes: [`if the Secret exists from an earlier attempt, delete it first:\n${kubectl('delete', 'secret', madeSecret(set.name))}`],
     }),
   ];
 }
@@ -207,7 +207,7 @@ function check(plan: JobPlan, jobs: readonly PlannedJob[], kubectl: (...words: r
   const common = {
     name: 'check',
     title: 'check the restored cluster',
-    why: 'compares members, alarms, revision and HashKV of every member with the restore record. The cluster is restored only if this succeeds',
+    why: 'the check compares the member list, alarms, revision and HashKV of every member with the restore record. The cluster is restored only if the check succeeds',
     where: KUBECTL,
     answer: `"restored: ${pods.members.length === 1 ? 'the member' : `all ${pods.members.length} members`} of cluster ..."`,
   };

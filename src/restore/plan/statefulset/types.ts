@@ -9,45 +9,45 @@ export interface PodMember {
   readonly clientUrls: readonly string[];
   readonly dataDir: string;
   readonly walDir: string | undefined;
-  /** The claims that hold these directories, where the pod mounts them. */
+  /** The PVCs that hold these directories, with their mount paths in the pod. */
   readonly mounts: readonly ClaimMount[];
 }
 
-/** A container of etcd-warden in the same namespace. Its image and its access to the stores fit the Jobs too. */
+/** An etcd-warden container in the same namespace. The Jobs reuse its image and its access to the stores. */
 export interface WardenContainer {
-  /** As kubectl names it, such as `deployment/etcd-warden`. */
+  /** The workload in kubectl notation, such as `deployment/etcd-warden`. */
   readonly workload: string;
   readonly container: JsonObject;
   readonly podSpec: JsonObject;
   readonly image: string;
   readonly config: string;
-  /** Beside etcd, where commands can reach both the cluster and the stores. */
+  /** Whether the container is an etcd sidecar, where commands can reach both the cluster and the stores. */
   readonly isSidecar: boolean;
 }
 
-/** What a plan knows of a StatefulSet, besides what it knows of any cluster. */
+/** The plan input that is specific to a StatefulSet. */
 export interface StatefulSetInput {
   readonly set: EtcdStatefulSet;
   readonly members: readonly PodMember[];
-  /** The member with {@link ORDINAL} as the number of its pod, unless names are irregular. */
+  /** A member template with {@link ORDINAL} as its pod ordinal. Undefined if the member names are irregular. */
   readonly pattern: PodMember | undefined;
   readonly warden: WardenContainer | undefined;
   readonly image: string;
-  /** Users of the files of etcd, if the manifest does not tell them. */
+  /** The owner of the etcd files, if the manifest does not specify one. */
   readonly owner: { readonly uid: number; readonly gid: number } | undefined;
-  /** A Secret with the credentials of the stores. */
+  /** The name of a Secret with the store credentials. */
   readonly secret: string | undefined;
-  /** For the Jobs, instead of the flags of this machine. */
+  /** The flags that the Jobs use instead of the flags for this host. */
   readonly flags: readonly string[];
-  /** To reach etcd. */
+  /** The flags needed to connect to etcd. */
   readonly access: readonly string[];
-  /** Files of this machine that the flags name. The plan puts them into a Secret. */
+  /** Files on this host that the flags refer to. The plan puts them into a Secret. */
   readonly files: readonly { readonly key: string; readonly path: string }[];
-  /** Takes a backup from here, if no container of etcd-warden can. */
+  /** The command that takes a backup from this host if no etcd-warden container can. */
   readonly backup: string;
 }
 
-/** In the manifest that is printed for all Jobs. A shell replaces it. */
+/** The placeholder in the manifest that is printed once for all Jobs. The shell command replaces it. */
 export const ORDINAL = 'ORDINAL';
 
 export interface PlannedJob {

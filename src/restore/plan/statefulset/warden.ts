@@ -1,4 +1,4 @@
-/** Finds a container of etcd-warden in the manifests: beside etcd, or in another workload of its namespace. */
+/** Finds an etcd-warden container in the manifests: an etcd sidecar, or a container of another workload in the same namespace. */
 import { basename } from 'node:path/posix';
 import { isObject, listOf, partOf, textOf } from '../../../kubernetes/manifest-draft.ts';
 import type { JsonObject } from '../../../kubernetes/types.ts';
@@ -6,7 +6,7 @@ import { DEFAULT_FILE } from '../../../config/choose-file.ts';
 import type { EtcdStatefulSet } from '../../../platform/statefulset/read.ts';
 import type { WardenContainer } from './types.ts';
 
-/** Where a workload has its pods: StatefulSet and Deployment, CronJob, Pod. */
+/** The paths to the pod spec in a StatefulSet or Deployment, in a CronJob, and in a Pod. */
 const POD_SPECS = [['spec', 'template', 'spec'], ['spec', 'jobTemplate', 'spec', 'template', 'spec'], ['spec']];
 
 export function wardenIn(objects: readonly JsonObject[], set: EtcdStatefulSet): WardenContainer | undefined {
@@ -33,7 +33,10 @@ export function wardenIn(objects: readonly JsonObject[], set: EtcdStatefulSet): 
   return found[0];
 }
 
-/** Variables whose values are in the manifest, and so in those of the Jobs. Paths of files are no secrets. */
+/**
+ * Returns the environment variables whose secret values are inline in the manifest, and therefore in the Job manifests.
+ * File paths are not secrets.
+ */
 export function openSecrets({ container }: WardenContainer): string[] {
   return listOf(container['env']).flatMap((entry) => {
     const [name, value] = [textOf(partOf(entry, 'name')), textOf(partOf(entry, 'value'))];
