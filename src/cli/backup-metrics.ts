@@ -1,4 +1,4 @@
-/** Metrics of `backup --metrics-file`. The alerts in deploy/prometheus use them. */
+/** Writes the metrics file of `backup --metrics-file`. The alerts in deploy/prometheus use these metrics. */
 import { readFile } from 'node:fs/promises';
 import type { BackupResult } from '../backup/backup.ts';
 import type { ClusterConfig } from '../config/types.ts';
@@ -8,7 +8,7 @@ import { replaceFile } from '../store/local/small-file.ts';
 import { createMetrics } from '../telemetry/metrics.ts';
 import { version } from '../version.ts';
 
-/** No counters: they would start again with each run. */
+/** Counters are omitted, because they would reset on every run. */
 const KEPT =
   /^etcd_warden_(?:build_info|leader|disk_full|backup_(?:last_success_timestamp_seconds|max_age_seconds|consecutive_failures|bytes|files_missing|last_revision|suspect|last_proved_timestamp_seconds))$/;
 const SUCCESS = 'etcd_warden_backup_last_success_timestamp_seconds';
@@ -17,7 +17,7 @@ const MAX_AGE = 'etcd_warden_backup_max_age_seconds';
 const FAILURES = 'etcd_warden_backup_consecutive_failures';
 const MAX_LENGTH = 1024 * 1024;
 
-/** Keeps earlier successes, because a failure must not hide the age of the newest backup. */
+/** Keeps the timestamps of earlier successes, because a failure must not hide the age of the newest backup. */
 export async function writeBackupMetrics(
   path: string,
   { name: cluster, backup }: Pick<ClusterConfig, 'name' | 'backup'>,
@@ -28,7 +28,7 @@ export async function writeBackupMetrics(
   const metrics = createMetrics();
   metrics.set('etcd_warden_build_info', { version, node: process.versions.node }, 1);
   metrics.set('etcd_warden_leader', { cluster }, 1);
-  // Only a backup can tell how often there is one.
+  // The backup interval can only be derived during a backup, so the previous value is the fallback.
   const known = backup.isAgeKnown ? undefined : earlier.find(({ metric }) => metric === MAX_AGE)?.value;
   metrics.set(MAX_AGE, { cluster }, maxAgeMs === undefined ? (known ?? backup.maxAgeMs / 1000) : maxAgeMs / 1000);
   for (const { metric, store, value } of earlier) {
@@ -49,7 +49,7 @@ export async function writeBackupMetrics(
     .split(/^(?=# HELP )/m)
     .filter((family) => KEPT.test(family.split(' ')[2] ?? '') && /^[^#\s]/m.test(family));
   try {
-    // The collector runs as another user.
+    // The textfile collector runs as a different user.
     await replaceFile(path, families.map((family) => `${family.trimEnd()}\n`).join(''), { synced: true, mode: 0o644 });
   } catch (error) {
     throw new WardenError('disk-failed', `cannot write the metrics to ${path}: ${asError(error).message}`);

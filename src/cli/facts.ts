@@ -1,4 +1,4 @@
-/** For verbs that record a fact in every store: `hold`, `release` and `accept-cluster`. */
+/** Helpers for commands that record a fact in every store, such as `hold`, `release` and `accept-cluster`. */
 import type { FactContext, FactOutcome } from '../catalog/facts.ts';
 import { factContext as ofCluster, settingsOf, trustOf } from '../catalog/signing.ts';
 import { WardenError } from '../errors.ts';
@@ -10,16 +10,19 @@ export function factContext({ context }: Invocation, cluster: string): FactConte
   return ofCluster(context, cluster);
 }
 
-/** For facts that allow retention to remove backups. @throws WardenError `refused` if no reader would trust it */
+/**
+ * Returns the context for facts that allow retention to remove backups.
+ * @throws WardenError `refused` if no reader would trust the fact
+ */
 export function signedFactContext(invocation: Invocation, cluster: string): FactContext {
   const facts = factContext(invocation, cluster);
   if (facts.signer !== undefined || trustOf(settingsOf(invocation.context.config, cluster)) === undefined) return facts;
-  throw new WardenError('refused', 'this needs signing.key: without a signature, it would not count', {
-    hint: 'run the command on the machine that takes the backups, or name the key with signing.keyFile',
+  throw new WardenError('refused', 'this command needs signing.key: an unsigned record would be ignored', {
+    hint: 'run the command on the host that takes the backups, or set signing.keyFile',
   });
 }
 
-/** One store is enough for the fact to count. The others need it in case this one is lost. */
+/** A fact takes effect once one store has it. The other stores need it in case that store is lost. */
 export function factAnswer(json: object, text: string, outcomes: readonly FactOutcome[]): Answer {
   const failed = outcomes.flatMap(({ store, error }) => (error === undefined ? [] : [`not recorded on ${store}: ${error.message}`]));
   return {

@@ -10,7 +10,7 @@ import type { Invocation } from './verb.ts';
 test.each<readonly [command: string, read: (invocation: Invocation) => Promise<unknown>]>([
   ['doctor --log -', (invocation) => explainLog('-', invocation)],
   ['restore --plan --manifest -', readStatefulSet],
-])('Ctrl-C ends `%s` also while the pipe is silent', async (_, read) => {
+])('Ctrl-C interrupts `%s` while it waits for input from a pipe', async (_, read) => {
   const pipe = new PassThrough();
   const stdin = vi.spyOn(process, 'stdin', 'get').mockReturnValue(pipe as unknown as typeof process.stdin);
   const stop = new AbortController();

@@ -1,4 +1,4 @@
-/** After a refusal: what to do about the cluster first, as `status` and `doctor` show it. */
+/** Adds the recommended next steps to a refusal, as `status` and `doctor` show them. */
 import { advise, nextSteps } from '../doctor/advice.ts';
 import { adviceFacts } from '../doctor/advice/facts.ts';
 import { accessOf } from '../etcd/access.ts';
@@ -11,7 +11,7 @@ import { chosenCluster } from './selection.ts';
 import { clusterFindings } from './status/findings.ts';
 import type { Answer, Invocation } from './verb.ts';
 
-/** @param known the last look, if there was one with reads */
+/** @param known the latest cluster probe, if it included reads */
 export async function withNextSteps(answer: Answer, { loaded, context }: Invocation, known?: ClusterView): Promise<Answer> {
   const { signal, logger } = context;
   try {
@@ -23,7 +23,7 @@ export async function withNextSteps(answer: Answer, { loaded, context }: Invocat
     return { ...answer, text: [answer.text, nextText(nextSteps(advise(findings, facts)))] };
   } catch {
     signal.throwIfAborted();
-    // The refusal itself says enough.
+    // The refusal is still useful without the next steps.
     return answer;
   }
 }

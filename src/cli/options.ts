@@ -1,4 +1,4 @@
-/** Values of the verbs' own flags. Commander names them `dataDir` for `--data-dir`. */
+/** Reads the values of a command's own flags. Commander stores `--data-dir` as `dataDir`. */
 import { parseDuration } from '../config/units.ts';
 import { WardenError, usageError } from '../errors.ts';
 import type { Invocation } from './verb.ts';
@@ -26,18 +26,18 @@ export function numberOption(options: Options, name: string, least: number): num
   const value = textOption(options, name);
   if (value === undefined) return undefined;
   const number = /^\d{1,15}$/u.test(value) ? Number(value) : -1;
-  if (number < least) throw wrong(name, value, `a whole number, at least ${least}`);
+  if (number < least) throw wrong(name, value, `an integer of at least ${least}`);
   return number;
 }
 
 export function revisionOption(options: Options, name = 'revision'): bigint | undefined {
   const value = textOption(options, name);
   if (value === undefined) return undefined;
-  if (!/^[1-9]\d{0,17}$/u.test(value)) throw wrong(name, value, 'a whole number, at least 1');
+  if (!/^[1-9]\d{0,17}$/u.test(value)) throw wrong(name, value, 'an integer of at least 1');
   return BigInt(value);
 }
 
-/** Milliseconds. */
+/** Returns the duration in milliseconds. */
 export function durationOption(options: Options, name: string, least = 0): number | undefined {
   const value = textOption(options, name);
   if (value === undefined) return undefined;
@@ -46,7 +46,7 @@ export function durationOption(options: Options, name: string, least = 0): numbe
   return ms;
 }
 
-/** `data-dir` for `dataDir` */
+/** Converts `dataDir` to `data-dir`. */
 export function flagOf(name: string): string {
   return name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }

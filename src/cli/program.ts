@@ -1,4 +1,4 @@
-/** The command line: verbs, flags and help. */
+/** Builds the command-line parser: commands, flags and help. */
 import { Command, Option } from 'commander';
 import { version } from '../version.ts';
 import type { Output } from './output/terminal.ts';
@@ -12,25 +12,22 @@ export interface NamedVerb extends Verb {
 
 export type Dispatch = (verb: NamedVerb, args: readonly string[], options: Readonly<Record<string, unknown>>) => Promise<void>;
 
-/** The usual meanings. */
+/** The general meaning of each exit code. */
 export const EXIT_CODES: Readonly<Record<number, string>> = {
   0: 'success',
   1: 'error',
-  2: 'wrong command line or configuration',
-  3: 'only a part was done',
+  2: 'invalid command line or configuration',
+  3: 'partial success',
   10: 'not found',
-  11: 'another process works on the cluster',
+  11: 'another process is working on the cluster',
   12: 'an encryption key is missing or wrong',
-  13: 'damaged or different data',
-  14: 'refused, because it would be unsafe',
+  13: 'damaged or mismatched data',
+  14: 'refused as unsafe',
   15: 'the doctor found a serious problem',
   130: 'interrupted',
 };
 
-/**
- * @param words only verbs among them get their help and flags, because loading all of them takes
- * long
- */
+/** @param words only the commands named in these arguments get their help and flags, because loading all commands is slow */
 export async function buildProgram(output: Output, dispatch: Dispatch, words: readonly string[]): Promise<Command> {
   const width = Number.isFinite(output.width) ? output.width : 100;
   const program = new Command('etcd-warden')
@@ -69,7 +66,7 @@ async function addFlagsAndHelp(command: Command, verb: Verb, width: number): Pro
   const taken = new Set<string>();
   const add = (flags: string, description: string, repeatable: boolean, shown = true): void => {
     const option = new Option(flags, description);
-    // A flag of the verb itself comes first, such as `defrag --member`.
+    // The command's own flag takes precedence, as with `defrag --member`.
     if (taken.has(option.attributeName())) return;
     taken.add(option.attributeName());
     if (repeatable) option.argParser((value: string, before: readonly string[] | undefined) => [...(before ?? []), value]);
@@ -77,7 +74,7 @@ async function addFlagsAndHelp(command: Command, verb: Verb, width: number): Pro
   };
   for (const [flags, description, repeatable] of verb.options ?? []) add(flags, description, repeatable !== undefined);
   add('--json', 'print one JSON document (docs/json.md)', false);
-  add('--quiet', 'print no progress', false);
+  add('--quiet', 'do not print progress', false);
   const { flagOptions } = await import('../config/flags.ts');
   for (const scope of ['call', 'daemon', 'cluster', 'store'] as const)
     for (const { name, flags, description, repeatable } of flagOptions(scope))
@@ -87,10 +84,7 @@ async function addFlagsAndHelp(command: Command, verb: Verb, width: number): Pro
   const exitCodes = verb.exitCodes === undefined ? '' : `${exitCodesText(verb.exitCodes, width)}\n\n`;
   command
     .description(verb.description)
-    .addHelpText(
-      'after',
-      `\nAll options of the configuration are flags too: etcd-warden config docs\n\n${exitCodes}Examples:\n${examples}`,
-    );
+    .addHelpText('after', `\nAll options are also available as flags; see etcd-warden config docs\n\n${exitCodes}Examples:\n${examples}`);
 }
 
 function exitCodesText(codes: Readonly<Record<number, string>>, width: number): string {

@@ -12,12 +12,12 @@ import { VERBS } from './verbs.ts';
 
 const pages = ['restore', 'platforms'].map((name) => readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), 'utf8')).join('\n');
 
-/** Words in quotes, and words without blanks: all that a plan holds. */
+/** Splits a line into quoted and unquoted arguments, the only shell syntax that plans use. */
 function wordsOf(line: string): string[] {
   return [...line.matchAll(/(?:[^\s']+|'[^']*'|\\')+/gu)].map(([word]) => word.replaceAll(/'([^']*)'/gu, '$1'));
 }
 
-/** The verb that a command line reaches. */
+/** Returns the name of the command that a command line dispatches to. */
 async function verbOf(line: string): Promise<string | undefined> {
   const dispatched: string[] = [];
   const words = wordsOf(line).slice(1);
@@ -69,13 +69,13 @@ describe('the commands of a plan', () => {
 });
 
 describe('docs/restore.md and docs/platforms.md', () => {
-  test('name only flags that exist', async () => {
+  test('mention only flags that exist', async () => {
     const verbs = await Promise.all(VERBS.map(async ({ load }) => (await load()).verb));
     const own = new Set(verbs.flatMap(({ options = [] }) => options.flatMap(([flags]) => flags.match(/--[a-z-]+/gu) ?? [])));
     const options = Object.values(OPTIONS).flatMap((all) =>
       all.flatMap(({ flag }) => (flag === undefined ? [] : [`--${flag}`, `--no-${flag}`])),
     );
-    // Of etcd, etcdutl, RKE2, kubectl and systemctl.
+    // These flags belong to etcd, etcdutl, RKE2, kubectl and systemctl.
     const foreign = [
       '--force-new-cluster',
       '--data-dir',
@@ -93,7 +93,7 @@ describe('docs/restore.md and docs/platforms.md', () => {
     expect([...named].filter((flag) => !known.has(flag))).toEqual([]);
   });
 
-  test('name only options and exit codes that exist', () => {
+  test('mention only options and exit codes that exist', () => {
     const paths = new Set(Object.values(OPTIONS).flatMap((all) => all.map(({ path }) => path)));
     const named = pages.match(/`(?:drill|restore)\.[a-zA-Z]+`/gu)?.map((path) => path.slice(1, -1)) ?? [];
     expect(named.length).toBeGreaterThan(0);

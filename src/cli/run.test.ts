@@ -25,8 +25,8 @@ interface Ran extends RecordedOutput {
 }
 
 /**
- * Nothing of the real environment counts, not even a configuration of this machine: `--from` or
- * `--config` is in every call that reads one.
+ * Runs the CLI isolated from the real environment, including any configuration file on this host: every call that reads
+ * a configuration passes `--from` or `--config`.
  */
 async function call(words: readonly string[], env: NodeJS.ProcessEnv = {}, width = Infinity): Promise<Ran> {
   const output = recordedOutput({ width });
@@ -43,7 +43,7 @@ function seeded(seed: (stores: readonly MemoryStore[]) => void): string {
 
 const at = (hour: number): string => `2026-11-20T${String(hour).padStart(2, '0')}:00:00.000Z`;
 
-test('messages of a command do not appear on the live line', async () => {
+test('a command clears the live line before it prints a message', async () => {
   const output = recordedOutput({ live: true });
   vi.useFakeTimers();
   const run = vi.spyOn(list, 'run').mockImplementation(({ context, output: own }) => {
@@ -63,7 +63,7 @@ test('messages of a command do not appear on the live line', async () => {
   }
 });
 
-test('between its plan or a question and the first line of its work, a command shows a sign of life', async () => {
+test('a command reports progress between its plan or prompt and its first step', async () => {
   const output = recordedOutput();
   vi.useFakeTimers();
   const run = vi.spyOn(list, 'run').mockImplementation(async ({ output: own, ask }) => {
@@ -76,16 +76,16 @@ test('between its plan or a question and the first line of its work, a command s
   try {
     const ask = (): Promise<boolean> => Promise.resolve(true);
     expect(await runCli(['list', '--from', folder], { env: {}, output, ask })).toBe(0);
-    expect(output.said).toEqual(['the plan', 'asking the stores (10s)', 'asking the stores (10s)']);
+    expect(output.said).toEqual(['the plan', 'querying the stores (10s)', 'querying the stores (10s)']);
   } finally {
     run.mockRestore();
     vi.useRealTimers();
   }
 });
 
-test('a flag of the command itself does not set the option of the configuration with the same name', async () => {
+test("a command's own flag does not set the configuration option of the same name", async () => {
   const config = join(folder, 'own-flag.yaml');
-  // Maintenance must work although a store does not.
+  // Maintenance must work even if a store is misconfigured.
   writeFileSync(
     config,
     'clusters: {prod: {endpoints: ["http://127.0.0.1:1"], retention: {keepLast: 5}}}\nstores: {far: {type: s3, bucket: far-away, region: r, caFile: /nowhere/ca.pem}}\n',
@@ -111,7 +111,7 @@ test('a flag of the command itself does not set the option of the configuration 
   }
 });
 
-describe('wrong command lines', () => {
+describe('invalid command lines', () => {
   test.each([
     ['member list --bogus', 'etcd-warden member --help'],
     ['member list a b', 'etcd-warden member --help'],
@@ -123,7 +123,7 @@ describe('wrong command lines', () => {
     ['--cluster backup status --bogus', 'etcd-warden status --help'],
     ['--bogus member list', 'etcd-warden member --help'],
     ['membr list', 'etcd-warden --help'],
-  ])('`%s` advises `%s`', async (line, hint) => {
+  ])('`%s` suggests `%s`', async (line, hint) => {
     const { code, said } = await call(line.split(' '));
     expect([code, said.join('\n')]).toEqual([2, expect.stringContaining(`hint: ${hint}`)]);
   });
@@ -150,7 +150,7 @@ describe('wrong command lines', () => {
       'etcd-warden verify ./x.db',
     ],
     ['an option without its value', ['list', '--from'], "option '--from <store>' argument missing", 'etcd-warden list --help'],
-    ['two options that exclude each other', ['verify', '--all', '--latest', '--from', '/x'], 'only one of them', ''],
+    ['mutually exclusive options', ['verify', '--all', '--latest', '--from', '/x'], 'only one of', ''],
     ['an unknown level', ['verify', '--level', 'deep', '--from', '/x'], '--level must be one of stored, content, proved, not "deep"', ''],
     [
       'an option of another action',
@@ -176,13 +176,13 @@ describe('wrong command lines', () => {
       '--no-wait does not work with `member replace`',
       '`member add` or `member promote`',
     ],
-    ['copy without an id', ['copy', '--from', '/x', '--to', '/y'], 'give the id of a backup, or --missing', 'etcd-warden copy latest'],
+    ['copy without an ID', ['copy', '--from', '/x', '--to', '/y'], 'specify either a backup ID or --missing', 'etcd-warden copy latest'],
   ])('%s: exit code 2, with a message on stderr, or with --json one document on stdout', async (_, words, sentence, hint) => {
     const people = await call(words);
     expect(people).toMatchObject({ code: 2, printed: [] });
     expect(people.said.join('\n')).toContain(sentence);
     const programs = await call([...words, '--json']);
-    // Commander takes what follows an option for its value.
+    // Commander would take `--json` as the value of the option.
     if (words.at(-1) === '--from') return;
     expect(programs).toMatchObject({ code: 2, said: [] });
     expect(programs.json().error.code).toBe('usage');
@@ -190,7 +190,7 @@ describe('wrong command lines', () => {
     expect(programs.json().error.hint ?? '').toContain(hint);
   });
 
-  test('without a command, prints the help and ends with exit code 2', async () => {
+  test('without a command, prints the help and exits with code 2', async () => {
     const { code, said, printed } = await call([]);
     expect({ code, printed }).toEqual({ code: 2, printed: [] });
     expect(said.join('\n')).toContain('Usage: etcd-warden');
@@ -229,7 +229,7 @@ describe('help', () => {
       const { printed } = await call(words, {}, 40);
       const described = printed.join('\n').split('\nExamples')[0]!;
       const wide = described.split('\n').filter((line) => line.length > 40);
-      // An option's own spelling is never broken.
+      // Flag names are never wrapped.
       expect(wide.filter((line) => !/^ {2}-|^Usage|^All options/.test(line) && / /.test(line.trim()))).toEqual([]);
     }
   });
@@ -266,24 +266,24 @@ describe('the configuration', () => {
     expect(error.problems).toContainEqual(expect.objectContaining({ path: 'clusters.main.backup.maxAge', value: '"1D"' }));
   });
 
-  test('with `watch`, `config check` tells it, and --connect warns of an empty place', async () => {
+  test('with `watch`, `config check` reports the watched clusters, and --connect warns about an empty location', async () => {
     const text = `watch: true\nstateDir: ${folder}/state\nstores: {disk: {type: local, path: ${folder}/mistyped}}\n`;
     const { code, printed } = await call(['config', 'check', '--connect', '--config', file('watch.yaml', text)]);
     expect(code).toBe(0);
-    expect(printed[0]).toContain('; clusters: those in the stores;');
-    expect(printed[0]).toContain('works; it was listed\nwarning: nothing is stored there: perhaps the address is mistyped\n');
+    expect(printed[0]).toContain('; clusters: all in the stores;');
+    expect(printed[0]).toContain('OK; listing succeeded\nwarning: the store is empty: check its location for typos\n');
     const both = `${text}clusters: {a: {endpoints: ['127.0.0.1:1'], retention: {keepLast: 1}}}\n`;
     expect((await call(['config', 'check', '--config', file('both.yaml', both)])).printed[0]).toContain(
       'clusters: a, all others in the stores;',
     );
   });
 
-  test('without a store, `dismiss` and `changes --summary --since` ask for one', async () => {
-    expect(await call(['dismiss', 'shop'])).toMatchObject({ code: 2, said: [expect.stringMatching(/no store was given[^]*--from/)] });
-    expect((await call(['changes', '--summary', '--since', '1h'])).said.join('\n')).toMatch(/no store was given[^]*--from/);
+  test('`dismiss` and `changes --summary --since` require a store', async () => {
+    expect(await call(['dismiss', 'shop'])).toMatchObject({ code: 2, said: [expect.stringMatching(/no store was specified[^]*--from/)] });
+    expect((await call(['changes', '--summary', '--since', '1h'])).said.join('\n')).toMatch(/no store was (?:given|specified)[^]*--from/);
   });
 
-  test('`changes --summary` announces no live keys of a cluster without endpoints', async () => {
+  test('`changes --summary` does not announce a scan of live keys for a cluster without endpoints', async () => {
     seedFolder(join(folder, 'watched'), (stores) => void seedBackup(stores, { cluster: 'shop' }));
     const text = `watch: true\nstateDir: ${folder}/state\nstores: {disk: {type: local, path: ${folder}/watched}}\n`;
     const { code, said } = await call(['changes', '--summary', '--cluster', 'shop', '--config', file('watch.yaml', text)]);
@@ -291,13 +291,13 @@ describe('the configuration', () => {
     expect(said[0]).toContain('shop is only watched');
   });
 
-  test('starts nothing if it has errors', async () => {
+  test('prevents commands from starting if it has errors', async () => {
     const path = file('nothing.yaml', broken.replace('{type: local}', `{type: local, path: ${folder}/never}`));
     for (const verb of ['backup', 'run', 'list', 'prune']) expect((await call([verb, '--config', path])).code).toBe(2);
     expect(existsSync(join(folder, 'never'))).toBe(false);
   });
 
-  test('`config docs` does not read it', async () => {
+  test('is not read by `config docs`', async () => {
     for (const words of [['--config', file('broken.yaml', broken)], ['--config', '/nonexistent/x.yaml'], []]) {
       const { code, printed, said } = await call(['config', 'docs', ...words], { ETCD_WARDEN_CONFIG: '/nonexistent/y.yaml' });
       expect({ code, said }).toEqual({ code: 0, said: [] });
@@ -314,7 +314,7 @@ describe('the configuration', () => {
   });
 
   describe('the time zone', () => {
-    // No member: it closes every connection.
+    // This server is not a member: it closes every connection.
     const server = createServer((socket) => socket.destroy());
     let endpoint: string;
     beforeAll(async () => {
@@ -373,7 +373,7 @@ describe('the configuration', () => {
     expect(said.join('\n')).toMatch(/--endpoints.*with a configuration file/);
   });
 
-  test('with a file, flags of maintenance apply only to commands that do maintenance, and to the chosen cluster', async () => {
+  test('with a file, maintenance flags apply only to maintenance commands and to the selected cluster', async () => {
     for (const verb of ['compact', 'defrag', 'disarm']) {
       const flags = ['--no-coordinate', '--quota', '12 parsecs', '--config', two(), '--cluster', 'b'];
       const { code, said } = await call([verb, ...flags]);
@@ -386,7 +386,7 @@ describe('the configuration', () => {
     expect(said.join('\n')).toMatch(/no --coordinate with a configuration file/);
   });
 
-  test('with several clusters, asks for --cluster', async () => {
+  test('with several clusters, requires --cluster', async () => {
     for (const verb of ['backup', 'list', 'status', 'prune', 'accept-cluster']) {
       const { code, said } = await call([verb, '--config', two()]);
       expect(code).toBe(2);
@@ -394,14 +394,14 @@ describe('the configuration', () => {
     }
   });
 
-  test('--from and --to can name stores that the file does not have', async () => {
+  test('--from and --to can name stores that are not in the file', async () => {
     const path = seeded((store) => void seedBackup(store, { time: at(1), cluster: 'a' }));
     const { code, printed } = await call(['list', '--config', two(), '--cluster', 'a', '--from', path]);
     expect(code).toBe(0);
     expect(printed[0]).toContain('20261120T010000000Z');
   });
 
-  test('variables of etcdctl apply only without a file', async () => {
+  test('etcdctl environment variables apply only without a file', async () => {
     const env = { ETCDCTL_ENDPOINTS: 'http://10.1.2.3:2379', ETCDCTL_USER: 'root:hunter2' };
     const without = await call(['config', 'print', '--to', join(folder, 'x')], env);
     expect(without.printed[0]).toMatch(/endpoints: .*10\.1\.2\.3.*# environment ETCDCTL_ENDPOINTS/);
@@ -416,15 +416,15 @@ describe('the configuration', () => {
     expect(await names(['--cluster', 'prod'])).toEqual(['prod']);
   });
 
-  test('refuses a backup without a store before it asks a member', async () => {
+  test('rejects a backup without a store before querying any member', async () => {
     const { code, said } = await call(['backup', '--endpoints', 'http://127.0.0.1:1']);
     expect(code).toBe(2);
-    expect(said.join('\n')).toMatch(/no store was given\nhint: add --to/);
+    expect(said.join('\n')).toMatch(/no store was specified\nhint: add --to/);
   });
 });
 
 describe('commands that read backups', () => {
-  test('without backups, ends with exit code 10 and a hint', async () => {
+  test('exit with code 10 and a hint if there are no backups', async () => {
     for (const words of [['list'], ['show', 'latest'], ['verify'], ['prune'], ['delete', 'x'], ['hold', 'x'], ['accept-cluster']]) {
       const { code, json } = await call([...words, '--from', join(folder, 'empty'), '--json']);
       expect({ words, code }).toEqual({ words, code: 10 });
@@ -432,7 +432,7 @@ describe('commands that read backups', () => {
     }
   });
 
-  test('an invalid restore record means exit code 2, not a wrong cluster', async () => {
+  test('an invalid restore record exits with code 2 and is not reported as a wrong cluster', async () => {
     const path = join(folder, 'not-a-record.json');
     writeFileSync(path, '{"schema":1}');
     const { code, json } = await call(['restore', '--check', 'http://127.0.0.1:1', '--record', path, '--json']);
@@ -455,7 +455,7 @@ describe('commands that read backups', () => {
     expect((await call(['list', '--from', both, '--cluster', 'test', '--json'])).json()['cluster']).toBe('test');
   });
 
-  test('the beginning of an id is enough; if several backups match, the error lists them', async () => {
+  test('accept an ID prefix, and list the matches if it is ambiguous', async () => {
     const path = seeded((store) => {
       seedBackup(store, { time: at(1) });
       seedBackup(store, { time: at(2) });
@@ -463,7 +463,9 @@ describe('commands that read backups', () => {
     expect((await call(['show', '20261120T02', '--from', path])).code).toBe(0);
     const several = await call(['show', '20261120T', '--from', path]);
     expect(several.code).toBe(2);
-    expect(several.said[0]).toMatch(/2 backups of prod begin with "20261120T"\nhint: one of 20261120T010000000Z-\w+, 20261120T020000000Z-/);
+    expect(several.said[0]).toMatch(
+      /2 backup IDs of prod start with "20261120T"\nhint: specify one of 20261120T010000000Z-\w+, 20261120T020000000Z-/,
+    );
     expect((await call(['show', '2025', '--from', path])).code).toBe(10);
   });
 
@@ -488,7 +490,7 @@ describe('commands that read backups', () => {
     const endpoints = ['--endpoints', `http://127.0.0.1:${(server.address() as AddressInfo).port}`];
     const again = await call(['accept-cluster', '--from', path, ...endpoints]);
     server.close();
-    expect(again.printed[0]).toMatch(/is accepted already\nthe running cluster could not be asked whether it is another one: /);
+    expect(again.printed[0]).toMatch(/is already accepted\ncould not check whether the running cluster is a different one: /);
   });
 
   test('all tables fit in 40 and 80 columns', async () => {
@@ -538,11 +540,11 @@ describe('commands that change stores', () => {
     const path = seeded((store) => void seedBackup(store, { time: at(1) }));
     const { code, said } = await call(['delete', 'latest', '--from', path]);
     expect(code).toBe(14);
-    expect(said[0]).toMatch(/stays on local: .*\nhint: `prune` would keep it for the same reason/);
+    expect(said[0]).toMatch(/cannot delete \S+ from local: .*\nhint: `prune` would keep it for the same reason/);
     expect(manifests(path)).toHaveLength(1);
   });
 
-  test('delete refuses while recorded changes cannot be listed, because they may need the backup', async () => {
+  test('delete refuses while the change log cannot be listed, because the change log may need the backup', async () => {
     const path = seedThree();
     const nas = join(folder, 'a-file-instead-of-the-share');
     writeFileSync(nas, '');
@@ -552,11 +554,11 @@ describe('commands that change stores', () => {
     writeFileSync(config, `stateDir: ${folder}/state\nclusters: {prod: {${cluster}}}\nstores: {${places}}\n`);
     const { code, said } = await call(['delete', '20261120T01', '--config', config]);
     expect(code).toBe(14);
-    expect(said[0]).toContain('the recorded changes on nas could not be listed');
+    expect(said[0]).toContain('cannot list the change log on nas');
     expect(manifests(path)).toHaveLength(3);
   });
 
-  test('delete refuses a backup that the recorded changes of a watched cluster need', async () => {
+  test('delete refuses a backup that the change log of a watched cluster needs', async () => {
     const path = seeded(([store]) => {
       for (let hour = 1; hour <= 3; hour++) seedBackup([store!], { time: at(hour), revision: String(20 * hour) });
       const key = `prod/changes/${LINEAGE_ONE}/${'21'.padStart(19, '0')}-${'30'.padStart(19, '0')}-k3f9qa.zst`;
@@ -569,7 +571,7 @@ describe('commands that change stores', () => {
     expect((await remove('20261120T02')).code).toBe(0);
   });
 
-  test('delete reports a store that does not have the backup', async () => {
+  test('delete rejects an unknown store', async () => {
     const path = seedThree();
     expect((await call(['delete', 'latest', '--store', 'nope', '--from', path])).said[0]).toContain('there is no store named nope');
   });
@@ -584,7 +586,7 @@ describe('commands that change stores', () => {
     expect(manifests(path)).toHaveLength(1);
   });
 
-  test('verify finds a damaged backup and ends with exit code 13; list then shows the result', async () => {
+  test('verify detects a damaged backup and exits with code 13; list then shows the result', async () => {
     const path = seedThree();
     const { code, printed } = await call(['verify', '--level', 'stored', '--from', path]);
     expect(code).toBe(13);
@@ -592,7 +594,7 @@ describe('commands that change stores', () => {
     expect((await call(['list', '--from', path])).printed[0]).toMatch(/20261120T03.*FAILED/);
   });
 
-  test('verify names the backups whose manifest cannot be used, and does not end with success', async () => {
+  test('verify names backups with an unusable manifest, and fails', async () => {
     const path = seeded((store) => {
       seedBackup(store, { time: at(1) });
       const damaged = keyOfManifest(seedBackup(store, { time: at(2) }));
@@ -609,7 +611,7 @@ describe('commands that change stores', () => {
     expect(printed[0]).not.toContain('not checked');
   });
 
-  test('verify of a named backup without a trusted signature says so', async () => {
+  test('verify reports that a named backup has no trusted signature', async () => {
     const path = seeded((store) => void seedBackup(store, { time: at(1) }));
     const words = ['verify', '20261120T01', '--level', 'stored', '--from', path];
     expect((await call([...words, '--signing-trusted', ours.publicKey])).printed[0]).toMatch(
@@ -618,16 +620,16 @@ describe('commands that change stores', () => {
     expect((await call(words)).printed[0]).not.toContain('signed');
   });
 
-  test('hold ends with exit code 10 for an unknown id, and 2 for an ambiguous one', async () => {
+  test('hold, release and delete exit with code 10 for an unknown ID, and 2 for an ambiguous one', async () => {
     const path = seedThree();
     expect((await call(['hold', '2024', '--from', path])).code).toBe(10);
     expect((await call(['release', '2026', '--from', path])).code).toBe(2);
     expect((await call(['delete', '2026', '--from', path])).code).toBe(2);
   });
 
-  test('a copy on a store that was not asked does not count as missing', async () => {
+  test('a copy on a store that was not queried does not count as missing', async () => {
     const path = seeded((store) => void seedBackup(store, { time: at(1), stores: ['local', 's3'] }));
-    expect((await call(['list', '--from', path])).printed[0]).toContain('local s3(not asked)');
+    expect((await call(['list', '--from', path])).printed[0]).toContain('local s3(not queried)');
     const { backups } = (await call(['list', '--from', path, '--json'])).json() as unknown as { backups: unknown[] };
     expect(backups[0]).toMatchObject({ stores: ['local', 's3'], unasked: ['s3'] });
   });
@@ -642,7 +644,7 @@ describe('commands that change stores', () => {
 });
 
 describe('status and healthcheck', () => {
-  test('status shows the backups even if no member answers', async () => {
+  test('status shows the backups even if no member responds', async () => {
     const path = seeded((store) => void seedBackup(store, { time: at(1) }));
     const { code, printed } = await call(['status', '--endpoints', 'http://127.0.0.1:1', '--from', path]);
     expect(code).toBe(1);
@@ -664,7 +666,7 @@ describe('status and healthcheck', () => {
     expect(printed[0]).toMatch(/NOT PROTECTED: there is no backup/);
   });
 
-  test('in a terminal, a command says within seconds what it waits for', async () => {
+  test('in a terminal, a command shows within seconds what it is waiting for', async () => {
     const server = createServer().listen(0, '127.0.0.1');
     await once(server, 'listening');
     const { port } = server.address() as AddressInfo;
@@ -672,12 +674,12 @@ describe('status and healthcheck', () => {
     const words = ['member', 'list', '--endpoints', `http://127.0.0.1:${port}`, '--dial-timeout', '1300ms', '--request-timeout', '1300ms'];
     expect(await runCli([...words, '--state-dir', folder], { env: {}, output })).not.toBe(0);
     server.close();
-    expect(output.drawn[0]).toMatch(/^asking the members/);
+    expect(output.drawn[0]).toMatch(/^querying the members/);
   });
 
-  test('healthcheck reports that no daemon answers', async () => {
+  test('healthcheck reports that the daemon does not respond', async () => {
     const { code, said } = await call(['healthcheck', '--http-listen', '127.0.0.1:1']);
     expect(code).toBe(1);
-    expect(said[0]).toMatch(/the daemon does not answer at http:\/\/127\.0\.0\.1:1\/healthz \(.*\)\nhint: /);
+    expect(said[0]).toMatch(/the daemon does not respond at http:\/\/127\.0\.0\.1:1\/healthz \(.*\)\nhint: /);
   });
 });

@@ -1,4 +1,4 @@
-/** Runs a command line: loads the configuration, runs the verb and prints its answer. */
+/** Runs a command line: loads the configuration, runs the command and prints its result. */
 import { CommanderError, Option } from 'commander';
 import type { LoadedConfig } from '../config/load.ts';
 import { closest } from '../config/suggest.ts';
@@ -19,7 +19,7 @@ import type { Adapted } from './words.ts';
 export interface CliEnvironment {
   readonly env: NodeJS.ProcessEnv;
   readonly output: Output;
-  /** Answers questions instead of the person at the terminal. */
+  /** Replaces the interactive confirmation prompt. */
   readonly ask?: Invocation['ask'];
 }
 
@@ -37,7 +37,7 @@ export async function runCli(
       code = await runVerb(verb, args, { ...options, ...withoutOwnFlags(verb, adapted.switched) }, environment);
     };
     const program = await buildProgram(output, run, words);
-    // Not for `--help`: this import takes as long as everything else.
+    // Skipped for `--help`, because this import takes as long as everything else together.
     if (firstCommandIn(words) !== undefined) adapted = (await import('./words.ts')).adaptWords(words, program);
     json = adapted.words.includes('--json');
     await program.parseAsync(adapted.words, { from: 'user' });
@@ -46,7 +46,7 @@ export async function runCli(
     // Commander also throws after it has printed a help text or the version.
     if (error instanceof CommanderError && error.exitCode === 0) return 0;
     const failure = describeFailure(error instanceof CommanderError ? wrongWords(error, words, adapted.words) : error);
-    // Without any word, commander has printed the help.
+    // Without arguments, commander has already printed the help.
     if (json || words.length > 0) printFailure(failure, output, json);
     return failure.exitCode;
   }
@@ -60,7 +60,7 @@ function firstCommandIn(args: readonly string[]): string | undefined {
 }
 
 /**
- * Commander's message without values of flags, because one of them could be a secret.
+ * Turns commander's message into a usage error. Flag values are removed, because they could be secrets.
  * @param parsedArgs the arguments that commander parsed, with the command moved before its flags and their values
  */
 function wrongWords(error: CommanderError, words: readonly string[], parsedArgs: readonly string[]): WardenError {
@@ -72,7 +72,7 @@ function wrongWords(error: CommanderError, words: readonly string[], parsedArgs:
   );
 }
 
-/** Commander suggests only commands that are written almost alike, letter case included. */
+/** Commander only suggests commands with nearly the same spelling, and is case-sensitive. */
 function withSuggestion(sentence: string): string {
   const known = /^unknown command '([^']*)'$/.exec(sentence);
   if (known !== null)
@@ -91,7 +91,7 @@ function didYouMean(word: string, known: readonly string[]): string {
   return near === undefined ? '' : ` (Did you mean ${near}?)`;
 }
 
-/** For words that other tools use. */
+/** Returns advice for commands and flags of other tools. */
 function adviceFor({ code, message }: CommanderError, words: readonly string[]): string | undefined {
   if (code === 'commander.unknownCommand') return adviceForCommand(words);
   if (code === 'commander.unknownOption') {
@@ -99,11 +99,11 @@ function adviceFor({ code, message }: CommanderError, words: readonly string[]):
     return (words[0]?.startsWith('-') === true ? adviceForCommand(words) : undefined) ?? adviceForFlag(flag);
   }
   if (code === 'commander.optionMissingArgument' && message.includes("'--cluster "))
-    return '--cluster is the name of a configured cluster; `status` always asks every member, and `defrag --all` defragments all';
+    return '--cluster takes the name of a configured cluster; `status` always queries every member, and `defrag --all` defragments all members';
   return undefined;
 }
 
-/** A verb's own flag, such as `defrag --member`, can have the name of an option. */
+/** A command's own flag, such as `defrag --member`, can have the same name as a configuration option. */
 function withoutOwnFlags({ options: own = [] }: NamedVerb, options: Options): Options {
   const names = new Set(own.map(([flags]) => new Option(flags).attributeName()));
   return Object.fromEntries(Object.entries(options).filter(([name]) => !names.has(name)));
@@ -137,17 +137,17 @@ async function runVerb(verb: NamedVerb, args: readonly string[], options: Option
       ...(verb.uses === undefined ? {} : { uses: verb.uses }),
     });
   } catch (error) {
-    // The file's own log format is unknown here.
+    // The log format set in the file is unknown, because the file failed to load.
     const format = options['logFormat'] ?? env['ETCD_WARDEN_LOG_FORMAT'];
     if (!daemon || json || format !== 'json') throw error;
     const { createLogger } = await import('../telemetry/pino.ts');
     const { problems } = error as { problems?: unknown };
-    createLogger({ level: 'error', format }).error({ error: asError(error), problems }, 'the configuration cannot be used');
+    createLogger({ level: 'error', format }).error({ error: asError(error), problems }, 'invalid configuration');
     return describeFailure(error).exitCode;
   }
   const logger = await loggerFor(daemon, loaded);
   const { file } = loaded.config;
-  // The daemon prints only its log: other lines would break programs that read JSON logs.
+  // The daemon prints only log lines, because other output would break JSON log parsers.
   for (const warning of loaded.warnings) {
     if (daemon) logger.warn({}, warning);
     else printNote(output, warning, 'warning');
@@ -156,19 +156,19 @@ async function runVerb(verb: NamedVerb, args: readonly string[], options: Option
   // The log already reports the progress, and its lines would break the live line.
   const progress = progressLine(output, { quiet: options['quiet'] === true || logger !== silentLogger });
   const stop = stopOnSignals((name) => {
-    if (!daemon) progress.note(`${name}: stopping; ${name === 'SIGINT' ? 'press Ctrl-C' : 'send it'} again to stop at once`);
+    if (!daemon) progress.note(`${name}: stopping; ${name === 'SIGINT' ? 'press Ctrl-C' : 'send it'} again to exit immediately`);
   });
   const ask = environment.ask ?? askAtTerminal(stop.signal);
   const { flagsOf, withFlags } = await import('./suggested.ts');
   const flagsFor = flagsOf({ options, config: loaded.config, cluster: loaded.selected.cluster, folder: process.cwd() });
   const whole = (text: string): string => withFlags(text, flagsFor);
-  // Silent members and stores can take many seconds. A person sees at once what the command waits for.
+  // Unresponsive members and stores can take many seconds, so show immediately what the command is waiting for.
   const waitsFor = WAITS_FOR.filter(([use]) => verb.uses?.includes(use) === true && !alone).map(([, what]) => what);
-  if (waitsFor.length > 0) progress.update({ step: 'ask', message: `asking ${waitsFor.join(' and ')}` });
+  if (waitsFor.length > 0) progress.update({ step: 'ask', message: `querying ${waitsFor.join(' and ')}` });
   try {
     const answer = await verb.run({
       arguments: args,
-      // Another shell may not have the variable that named the file, so printed commands repeat it.
+      // Another shell may lack the environment variable that selected the file, so suggested commands name the file.
       options: file === undefined || file === DEFAULT_FILE ? options : { config: file, ...options },
       loaded,
       output: { ...output, write: (piece) => (progress.pause(), output.write(piece)), err: (text) => progress.note(whole(text)) },
@@ -192,7 +192,7 @@ async function runVerb(verb: NamedVerb, args: readonly string[], options: Option
     return print(answer, output, json, whole);
   } catch (error) {
     progress.end();
-    // If the verb itself reports the interruption, its message says more than the signal.
+    // If the command reports the interruption itself, its message is more specific than the signal's.
     const reported = error instanceof WardenError && error.code === 'interrupted';
     const reason: unknown = stop.signal.aborted && !reported ? stop.signal.reason : error;
     const failure = describeFailure(reason);
@@ -204,7 +204,7 @@ async function runVerb(verb: NamedVerb, args: readonly string[], options: Option
   }
 }
 
-/** Other commands than `run` log only if `--log-level` is given: their answer says everything. */
+/** Commands other than `run` log only if `--log-level` is given, because their output is sufficient. */
 async function loggerFor(daemon: boolean, { config, origins }: LoadedConfig): Promise<Logger> {
   if (!daemon && !['flag', 'environment'].includes(origins['log.level']?.kind ?? '')) return silentLogger;
   const { createLogger } = await import('../telemetry/pino.ts');
@@ -218,7 +218,7 @@ function print({ exitCode = 0, json: document, text }: Answer, output: Output, j
 }
 
 /**
- * The first SIGINT or SIGTERM stops the work in an orderly way, the second one ends the process.
+ * The first SIGINT or SIGTERM starts a graceful shutdown. The second exits immediately.
  * @param announce called for the first signal
  */
 export function stopOnSignals(
@@ -232,7 +232,7 @@ export function stopOnSignals(
       return;
     }
     announce(name);
-    const hint = 'no backup is half written; the next run removes temporary files';
+    const hint = 'no incomplete backup is left behind; the next run removes temporary files';
     controller.abort(new WardenError('interrupted', `stopped by ${name}`, { hint }));
   };
   process.on('SIGINT', stop);

@@ -68,16 +68,16 @@ describe('selection', () => {
     expect(await read({ config: file, cluster: 'a' })).toEqual(['one']);
     expect(await read({ config: file, cluster: 'b' })).toEqual(['one', 'two']);
     expect(await read({ from: ['./x'], cluster: 'a' })).toEqual(['local']);
-    await expect(read({})).rejects.toMatchObject({ code: 'usage', message: 'no store was given' });
+    await expect(read({})).rejects.toMatchObject({ code: 'usage', message: 'no store was specified' });
   });
 
-  test('copies from all stores to those of the cluster; --to gets everything', async () => {
+  test('copies from all stores to those of the cluster; the stores of --to receive every backup', async () => {
     expect(await copy({ config: file, cluster: 'a' })).toEqual({ from: ['one'], to: ['one'], explicit: false });
     expect(await copy({ config: file, cluster: 'a', to: ['two'] })).toEqual({ from: ['one', 'two'], to: ['two'], explicit: true });
     expect(await copy({ config: file, from: ['one'], to: ['two'] })).toEqual({ from: ['one'], to: ['two'], explicit: true });
   });
 
-  test('--store chooses one store, and an unknown name is an error', () => {
+  test('--store selects one store, and an unknown name is an error', () => {
     const stores = [{ name: 'one' }, { name: 'two' }] as Store[];
     expect(storesNamed({ options: { store: 'two' } }, stores)).toEqual([{ name: 'two' }]);
     expect(storesNamed({ options: {} }, stores)).toEqual(stores);
@@ -87,6 +87,6 @@ describe('selection', () => {
   test('a backup needs a store', () => {
     const cluster = (flags: Record<string, unknown>): ClusterConfig => load(flags).config.clusters['default']!;
     expect(() => requireStore(cluster({ to: ['x'] }))).not.toThrow();
-    expect(() => requireStore(cluster({}))).toThrow('no store was given');
+    expect(() => requireStore(cluster({}))).toThrow('no store was specified');
   });
 });

@@ -1,4 +1,4 @@
-/** Finds the clusters, stores and backups that a command uses. */
+/** Selects the clusters, stores and backups that a command uses. */
 import { settingsOf } from '../catalog/signing.ts';
 import type { Catalog } from '../catalog/types.ts';
 import type { LoadedConfig } from '../config/load.ts';
@@ -11,32 +11,32 @@ import type { Store } from '../store/types.ts';
 import { textOption } from './options.ts';
 import type { Answer, Invocation } from './verb.ts';
 
-/** For commands that use etcd. */
+/** Returns the cluster for a command that connects to etcd. */
 export function chosenCluster(loaded: LoadedConfig): string {
   const names = Object.keys(loaded.config.clusters);
   const name = loaded.selected.cluster ?? (names.length === 1 ? names[0] : undefined);
   if (names.length === 0 || (name !== undefined && !names.includes(name)))
     throw usageError(
-      name === undefined ? 'the configuration has no cluster' : `${name} is only watched: the configuration does not have it`,
-      'this command asks the members of etcd, so it needs their endpoints',
+      name === undefined ? 'the configuration has no cluster' : `${name} is only watched: it is not in the configuration`,
+      'this command queries the etcd members, so it needs their endpoints',
     );
   if (name === undefined) throw usageError(`the configuration has several clusters: ${names.join(', ')}`, 'choose one with --cluster');
   return name;
 }
 
-/** Without a configuration file, flags and variables apply to a cluster of any name. */
+/** Without a configuration file, flags and environment variables apply to a cluster of any name. */
 export function clusterSettings(loaded: LoadedConfig, name: string | undefined): ClusterConfig | undefined {
   return settingsOf(loaded.config, name ?? '');
 }
 
-/** For commands that read a file: no store tells the name of the cluster. */
+/** Returns the settings for a command that reads a file, where no store provides the cluster name. */
 export function settingsForFile(loaded: LoadedConfig): ClusterConfig | undefined {
   return clusterSettings(loaded, loaded.selected.cluster ?? Object.keys(loaded.config.clusters)[0]);
 }
 
-/** What a command that reads backups works with. */
+/** The stores and the cluster from which a command reads backups. */
 export interface BackupsRead {
-  /** From `--from` or `--to`, otherwise those of the chosen cluster, otherwise all. */
+  /** The stores of `--from` or `--to`, otherwise those of the selected cluster, otherwise all stores. */
   readonly stores: readonly Store[];
   readonly cluster: string;
   readonly settings: ClusterConfig | undefined;
@@ -52,13 +52,13 @@ export async function withBackups(invocation: Invocation, work: (read: BackupsRe
 }
 
 export interface CatalogOptions {
-  /** Do not wait for a store that stays silent while others answer. */
+  /** Do not wait for an unresponsive store if other stores respond. */
   readonly quick?: boolean;
-  /** The data goes back to a machine or a cluster, so an unsigned backup needs --accept-unsigned. */
+  /** The data is restored to a host or a cluster, so an unsigned backup needs --accept-unsigned. */
   readonly signed?: boolean;
 }
 
-/** Also lists the backups. */
+/** Like {@link withBackups}, but also loads the catalog. */
 export async function withCatalog(
   invocation: Invocation,
   work: (read: BackupsRead & { readonly catalog: Catalog }) => Promise<Answer>,
@@ -66,23 +66,29 @@ export async function withCatalog(
 ): Promise<Answer> {
   return withBackups(invocation, async (read) => {
     const { loadCatalog, PATIENCE_MS } = await import('../catalog/load.ts');
-    // To look at backups that the user names is harmless.
+    // Inspecting a backup that the user names explicitly is harmless.
     const except = signed ? exceptedBackup(invocation) : invocation.arguments;
     const options = { except, patienceMs: quick ? PATIENCE_MS : undefined };
     return work({ ...read, catalog: await loadCatalog(read.stores, read.cluster, invocation.context, options) });
   });
 }
 
-/** The backup of --accept-unsigned. @throws WardenError `usage` without an id: `latest` could be any backup */
+/**
+ * Returns the backup that --accept-unsigned exempts.
+ * @throws WardenError `usage` without an ID, because `latest` could be any backup
+ */
 export function exceptedBackup({ options, arguments: [reference = ''] }: Pick<Invocation, 'options' | 'arguments'>): readonly string[] {
   if (options['acceptUnsigned'] !== true) return [];
   if (beginsLikeId(reference)) return [reference];
-  throw usageError('--accept-unsigned needs the id of one backup', '`etcd-warden list` names the backups without a trusted signature');
+  throw usageError(
+    '--accept-unsigned needs the ID of a specific backup',
+    '`etcd-warden list` shows the backups without a trusted signature',
+  );
 }
 
 /**
- * In `copy`, `--from` and `--to` differ. `named` = `--to` was given, so these stores get all
- * backups.
+ * Opens the stores for `copy`, where `--from` and `--to` differ. `named` is true if `--to` was given, in which case the
+ * destinations receive all backups.
  */
 export async function withCopyStores(
   { loaded, context }: Invocation,
@@ -101,7 +107,10 @@ export async function withCopyStores(
   );
 }
 
-/** The store of `--store`, or all. @throws WardenError `usage` for an unknown name */
+/**
+ * Returns the store selected by `--store`, or all stores.
+ * @throws WardenError `usage` for an unknown name
+ */
 export function storesNamed(invocation: Pick<Invocation, 'options'>, stores: readonly Store[]): readonly Store[] {
   const wanted = textOption(invocation, 'store');
   const found = stores.filter(({ name }) => wanted === undefined || name === wanted);
@@ -109,13 +118,13 @@ export function storesNamed(invocation: Pick<Invocation, 'options'>, stores: rea
   throw usageError(`there is no store named ${wanted}`, `use one of: ${stores.map(({ name }) => name).join(', ')}`);
 }
 
-/** The cluster whose backups are read. */
+/** Determines the cluster whose backups are read. */
 export async function clusterIn({ loaded, context }: Invocation, stores: readonly Store[]): Promise<string> {
   const { clusterToRead } = await import('../catalog/load.ts');
   return clusterToRead(loaded.config, loaded.selected.cluster, stores, context.signal);
 }
 
-/** For a name of which the stores have no backup. */
+/** Returns a hint for a cluster name that has no backups in the stores. */
 export function otherClustersHint(name: string, clusters: readonly string[]): string | undefined {
   if (clusters.length === 0) return undefined;
   return didYouMean(closest(name, clusters)) ?? `there are backups of ${clusters.join(', ')}`;
@@ -132,7 +141,10 @@ function configuredStores({ config, selected }: LoadedConfig): readonly string[]
   return cluster !== undefined && cluster.backup.stores.length > 0 ? cluster.backup.stores : Object.keys(config.stores);
 }
 
-/** @throws WardenError `usage` without a store for the backups, before anything else happens */
+/**
+ * Fails early, before any other work.
+ * @throws WardenError `usage` if the cluster has no backup store
+ */
 export function requireStore(cluster: ClusterConfig): void {
   requiredStores(cluster.backup.stores);
 }
@@ -141,7 +153,7 @@ export function requireStore(cluster: ClusterConfig): void {
 export function requiredStores(stores: readonly string[]): readonly string[] {
   if (stores.length > 0) return stores;
   throw usageError(
-    'no store was given',
+    'no store was specified',
     'add --to or --from with a path such as /var/backups/etcd, s3://bucket/prefix or azure://container/prefix, or use a configuration file with --config',
   );
 }

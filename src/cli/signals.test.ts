@@ -11,9 +11,9 @@ function watched() {
   return { said, exits, ...stop };
 }
 
-// `emit` instead of `kill`: a real signal would arrive at an unknown moment.
+// The tests use `emit` instead of `kill`, because a real signal would arrive at an unpredictable time.
 describe('signals', () => {
-  test.each(['SIGINT', 'SIGTERM'] as const)('the first %s stops the work in an orderly way, and is announced', (name) => {
+  test.each(['SIGINT', 'SIGTERM'] as const)('the first %s is announced and starts a graceful shutdown', (name) => {
     const { said, exits, signal, remove } = watched();
     process.emit(name, name);
     remove();
@@ -21,7 +21,7 @@ describe('signals', () => {
     expect(signal.reason).toMatchObject({ code: 'interrupted', exitCode: 130 });
   });
 
-  test('the second one ends the process at once with exit code 130', () => {
+  test('the second signal exits immediately with code 130', () => {
     const { said, exits, remove } = watched();
     process.emit('SIGINT', 'SIGINT');
     process.emit('SIGTERM', 'SIGTERM');

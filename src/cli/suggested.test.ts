@@ -20,12 +20,12 @@ test.each([
   ['run `etcd-warden verify 2026 --from /mnt`', undefined],
   ['let no client in before `etcd-warden restore --check` succeeds', undefined],
   ['all is well; `etcdctl alarm list` agrees', undefined],
-])('a suggested command gets the flags that this one was given: %s', (printed, expected) => {
+])('a suggested command inherits the flags of the current command: %s', (printed, expected) => {
   expect(withFlags(printed, flagsOf(FILELESS))).toBe(expected ?? printed);
   expect(withFlags(printed, flagsOf({ ...FILELESS, options: {} }))).toBe(printed);
 });
 
-test('it names the configuration file and the cluster, even if variables chose them', () => {
+test('a suggested command names the configuration file and the cluster, even if environment variables selected them', () => {
   const clusters = { a: undefined, b: undefined } as unknown as Called['config']['clusters'];
   const flagsFor = flagsOf({ ...FILELESS, options: {}, config: { file: '/srv/warden.yaml', clusters, stores: {} }, cluster: 'b' });
   expect(withFlags('`etcd-warden disarm`', flagsFor)).toBe('`etcd-warden disarm --config /srv/warden.yaml --cluster b`');
@@ -45,7 +45,7 @@ test('etcdctl gets the endpoints and certificates of the cluster, unless it is o
     expect(withFlags(text, flagsFor)).toBe(text);
 });
 
-test('root changes users and roles, because the user of this command may lack the right', () => {
+test('user and role commands run as root, because the current user may lack the permission', () => {
   const main = { endpoints: ['http://10.0.0.1:2379'], tls: {}, user: 'ops' };
   const clusters = { main } as unknown as Called['config']['clusters'];
   const flagsFor = flagsOf({ ...FILELESS, config: { file: undefined, clusters, stores: {} } });
@@ -57,11 +57,11 @@ test('root changes users and roles, because the user of this command may lack th
   expect(withFlags('`etcdctl get --prefix PREFIX`', flagsFor)).toBe(`\`etcdctl get --prefix PREFIX ${flags} ops\``);
 });
 
-test('each verb gets the flags of what it uses', async () => {
+test('each command gets only the etcd and store flags that it uses', async () => {
   const flagsFor = flagsOf(FILELESS);
   for (const { name, load } of VERBS) {
     const { uses } = (await load()).verb;
-    // `restore` can also ask the old members, and `changes` the live keys.
+    // `restore` can also query the old members, and `changes` the live keys.
     if (uses === undefined || name === 'restore' || name === 'changes') continue;
     expect([name, flagsFor(name).includes('--endpoints')]).toEqual([name, uses.includes('etcd')]);
     expect([name, flagsFor(name).includes('--from')]).toEqual([name, uses.includes('stores')]);

@@ -1,6 +1,6 @@
 /**
- * Suggested commands must work as they are printed: they reach the same cluster and stores as this command. Fixed texts
- * do not know how that one was called, so the missing flags are added when they are printed.
+ * Suggested commands must work as printed: they must reach the same cluster and stores as the current command. Static
+ * messages do not know how the current command was invoked, so the missing flags are added at print time.
  */
 import { DEFAULT_FILE } from '../config/choose-file.ts';
 import { flagOptions } from '../config/flags.ts';
@@ -11,7 +11,7 @@ import { quote } from '../quote.ts';
 import { HINT_LABEL } from './output/hint.ts';
 import { givenFlags } from './restore/plan-input.ts';
 
-/** Verbs that do not ask etcd. */
+/** These commands do not connect to etcd. */
 const STORES_ONLY =
   'accept-cluster accept-store copy delete diff dismiss drill export get history hold import keys list prune release show sign verify'.split(
     ' ',
@@ -21,16 +21,16 @@ const REACH_ETCD = 'endpoints discover cacert cert key tls-server-name insecure-
   ' ',
 );
 const ETCDCTL = 'etcdctl';
-/** Only root may change users and roles, and the hint to do so is for a user that lacks a right. */
+/** Only root may change users and roles, and such hints are shown to a user who lacks a permission. */
 const ETCDCTL_AS_ROOT = 'etcdctl as root';
 const READ_BACKUPS = ['identity-file', 'signing-trusted'];
-/** A proxy may need a password. */
+/** Proxy flags are omitted, because a proxy URL may contain a password. */
 const REACH_STORES = flagOptions('store').flatMap(({ name }) => (name.endsWith('-proxy') ? [] : [name]));
 
 export interface Called {
   readonly options: Readonly<Record<string, unknown>>;
   readonly config: Pick<Config, 'file' | 'clusters' | 'stores'>;
-  /** Chosen by a flag or a variable. */
+  /** The cluster selected by a flag or an environment variable. */
   readonly cluster: string | undefined;
   readonly folder: string;
 }
@@ -42,7 +42,7 @@ export function flagsOf({ options, config, cluster, folder }: Called): FlagsFor 
     kind: store.type,
     location: store.type === 'local' ? store.path : '',
   }));
-  // Another shell may not have the variable that named the file or the cluster.
+  // Another shell may lack the environment variable that selected the file or the cluster.
   const own = {
     ...options,
     ...(file === undefined || file === DEFAULT_FILE ? {} : { config: file }),
@@ -64,7 +64,7 @@ export function flagsOf({ options, config, cluster, folder }: Called): FlagsFor 
   };
 }
 
-/** Commands that ask a cluster. A hint can be such a command alone. */
+/** Matches etcdctl commands that connect to a cluster. A hint may consist of just such a command. */
 const OF_ETCDCTL = new RegExp(`(?<=\`|^${HINT_LABEL})etcdctl (?:alarm|del|get|member|role|user) [^\`\\n]+`, 'gm');
 
 /** Adds the missing flags to each command in backticks. */

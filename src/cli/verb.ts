@@ -5,34 +5,31 @@ import type { Output } from './output/terminal.ts';
 import type { Text } from './output/text.ts';
 
 /**
- * Help, flags and work of a verb. Its file must load quickly, because `--help` loads it too: `run`
- * imports the work when it is needed.
+ * The help, flags and implementation of a command. Its module must load quickly, because `--help` loads it too, so
+ * `run` imports the implementation lazily.
  */
 export interface Verb {
   /** Paragraphs, separated by line breaks. */
   readonly description: string;
-  /** Only codes with a special meaning. `etcd-warden --help` lists the usual ones. */
+  /** Only the codes with a special meaning. `etcd-warden --help` lists the general ones. */
   readonly exitCodes?: Readonly<Record<number, string>>;
   readonly examples: readonly (readonly [command: string, comment: string])[];
-  /** Words that the first argument can be. */
+  /** The allowed values of the first argument. */
   readonly choices?: readonly string[];
-  /**
-   * Flags in the notation of commander. A `repeatable` one can be given several times, and its
-   * values make a list.
-   */
+  /** Flags in commander's notation. A `repeatable` flag can be given several times, and its values form a list. */
   readonly options?: readonly (readonly [flags: string, description: string, repeatable?: 'repeatable'])[];
-  /** Flags of the configuration that the help shows. All others work too. */
+  /** The configuration flags that the help shows. All other configuration flags work too. */
   readonly shows?: readonly string[];
-  /** Parts of the configuration whose files and secrets must exist. Default: all. */
+  /** The configuration sections whose files and secrets must exist. Default: all. */
   readonly uses?: readonly Use[];
-  /** The flags of maintenance override the configuration file. */
+  /** Maintenance flags override the configuration file. */
   readonly maintenanceFlags?: true;
-  /** The verb changes something, so it continues if the reader of its output goes away. */
+  /** The command makes changes, so it keeps running if its output pipe is closed. */
   readonly changes?: true;
   run(invocation: Invocation): Promise<Answer>;
-  /** Flags with which the command needs no configuration, so that a broken one does not matter. */
+  /** With any of these flags, the configuration is not loaded, so an invalid one does not matter. */
   readonly needsNoConfigWith?: readonly string[];
-  /** First arguments that work even if the configuration is broken. */
+  /** Handlers for first arguments that work even if the configuration is invalid. */
   readonly withoutConfig?: Readonly<Record<string, () => Promise<Answer>>>;
 }
 
@@ -43,14 +40,14 @@ export interface Invocation {
   readonly context: JobContext;
   readonly output: Output;
   readonly json: boolean;
-  /** Asks a question at the terminal; undefined without a terminal. */
+  /** Prompts for confirmation. Undefined without a terminal. */
   readonly ask: ((question: string) => Promise<boolean>) | undefined;
 }
 
-/** A verb that has printed its answer itself returns neither `json` nor `text`. */
+/** A command that has printed its own output returns neither `json` nor `text`. */
 export interface Answer {
   readonly exitCode?: number;
-  /** As in docs/json.md. 64-bit numbers are strings. */
+  /** The document described in docs/json.md. 64-bit numbers are strings. */
   readonly json?: unknown;
   readonly text?: Text;
 }

@@ -25,31 +25,31 @@ function documented(): string {
   return [
     '# Command line',
     '',
-    '`UPDATE_DOCS=1 npm run test:unit` writes this page from `src/cli/verbs`.',
+    '`UPDATE_DOCS=1 npm run test:unit` generates this page from `src/cli/commands`.',
     '',
     '    etcd-warden COMMAND [ARGUMENT] [OPTIONS]',
     '',
-    'Every command has the options below. Without a configuration file, all flags in [configuration.md](configuration.md) work too.',
+    'Every command accepts the options below. Without a configuration file, all flags in [configuration.md](configuration.md) work too.',
     '',
     '* Results go to standard output; progress, warnings and errors to standard error. `--json` prints exactly one document, also after a failure ([json.md](json.md)).',
-    '* Ctrl-C or SIGTERM stops a command in an orderly way, with exit code 130. The second one ends it at once.',
-    '* In a terminal, tables leave out columns that do not fit, and say so. `NO_COLOR` turns colors off.',
+    '* Ctrl-C or SIGTERM stops a command gracefully, with exit code 130. A second signal terminates it immediately.',
+    '* In a terminal, tables omit columns that do not fit, and name the omitted columns. `NO_COLOR` turns colors off.',
     '',
     ...table('option', optionsOf('list')),
-    'ID names a backup:',
+    'ID selects a backup:',
     '',
     '| ID | backup |',
     '|---|---|',
-    '| `20261122T100000123Z-k3f9qa`, or its beginning | the one with this id |',
-    '| `latest` | the newest verified one |',
-    '| `2026-11-22`, `2026-11-22T10:00` | the newest one from this time or earlier, in UTC |',
-    '| `./snapshot.db` | for commands that only read: a file from etcdctl, also with `.zst` or `.age`, or a copy of `member/snap/db` |',
+    '| `20261122T100000123Z-k3f9qa`, or a prefix of it | the backup with this ID |',
+    '| `latest` | the newest verified backup |',
+    '| `2026-11-22`, `2026-11-22T10:00` | the newest backup at or before this time, in UTC |',
+    '| `./snapshot.db` | for read-only commands: an etcdctl snapshot, also with `.zst` or `.age`, or a copy of `member/snap/db` |',
     '',
     '| command | |',
     '|---|---|',
     ...VERBS.map(({ name, summary }) => `| [\`${name}\`](#${name}) | ${summary} |`),
     '',
-    'These exit codes are the same for all commands. Those with a special meaning are listed below; [errors.md](errors.md) has all error codes.',
+    'These exit codes apply to all commands. Codes with a special meaning are listed under each command; [errors.md](errors.md) lists all error codes.',
     '',
     ...exitCodes(EXIT_CODES),
     ...verbs.flatMap(({ name, arguments: argument, description, examples, exitCodes: own }) => [
@@ -76,7 +76,7 @@ interface Shown {
   readonly attributeName: string;
 }
 
-/** Options of every command. */
+/** The options that every command accepts. */
 const COMMON: ReadonlySet<string> = new Set(['json', 'quiet', 'config', 'cluster', 'to', 'from']);
 
 function optionsOf(verb: string): Shown[] {
@@ -95,10 +95,7 @@ function exitCodes(codes: Readonly<Record<number, string>>): string[] {
   return ['| exit code | |', '|---|---|', ...Object.entries(codes).map(([code, meaning]) => `| ${code} | ${meaning} |`), ''];
 }
 
-/**
- * The words of a command line as a shell takes them apart: quotes, and a comment or another command
- * at the end.
- */
+/** Splits a command line as a shell does: handles quotes, and drops a trailing comment or piped command. */
 function words(line: string): string[] {
   return [...line.replace(/\s+[#|].*$/, '').matchAll(/'([^']*)'|"([^"]*)"|(\S+)/g)].map(
     ([, single, double, plain]) => single ?? double ?? plain ?? '',
@@ -106,8 +103,8 @@ function words(line: string): string[] {
 }
 
 /**
- * Every line of a text that calls us.
- * @returns the lines without the program's name, split into words
+ * Finds every etcd-warden command line in a text.
+ * @returns the arguments of each line, without the executable name
  */
 function commandLines(text: string): string[][] {
   const blocks = text.split('\n').flatMap((line) => /^(?: {4,}|(?: {4,})?\$ )(etcd-warden .*)/.exec(line)?.[1] ?? []);
@@ -121,13 +118,13 @@ async function parses(line: readonly string[]): Promise<boolean> {
   return dispatched.length === 1 && dispatched[0] === line[0];
 }
 
-describe('the verbs', () => {
+describe('the commands', () => {
   test('are described in docs/cli.md', () => {
     if (process.env['UPDATE_DOCS'] === '1') writeFileSync(DOCUMENT, documented());
     expect(readFileSync(DOCUMENT, 'utf8')).toBe(documented());
   });
 
-  test('are the files in src/cli/verbs', () => {
+  test('match the files in src/cli/commands', () => {
     const files = readdirSync(new URL('verbs/', import.meta.url)).filter((name) => !name.endsWith('.test.ts'));
     expect(files.toSorted()).toEqual(verbs.map(({ name }) => `${name}.ts`).toSorted());
   });
@@ -137,32 +134,32 @@ describe('the verbs', () => {
       expect([line, await parses(words(line).slice(1))]).toEqual([line, true]);
   });
 
-  test('show only flags of the configuration that exist', () => {
+  test('show only configuration flags that exist', () => {
     for (const { name, shows = [] } of verbs) {
       const flags = optionsOf(name).map((option) => option.flags);
       expect(shows.filter((flag) => !flags.some((one) => one.startsWith(`--${flag} `) || one === `--no-${flag}`))).toEqual([]);
     }
   });
 
-  test('that accept flags beside a configuration file are named in its manual', () => {
+  test('that accept flags together with a configuration file are named in the configuration reference', () => {
     const accepting = verbs.filter(({ maintenanceFlags }) => maintenanceFlags === true).map(({ name }) => name);
     const [, names = ''] = /Only (.*) accept `--no-coordinate`/.exec(docsMarkdown()) ?? [];
     expect([...names.matchAll(/`([^`]+)`/g)].map(([, name]) => name)).toEqual(accepting);
     for (const name of accepting) expect(optionsOf(name).map(({ flags }) => flags)).toContain('--no-coordinate');
   });
 
-  test('take no secret as a flag, only the path of one', () => {
+  test('accept secrets only as file paths, never as flag values', () => {
     for (const command of everything.commands) {
       const carrying = command.options.filter(
         ({ long, required }) => required && /password|secret|token|identity|customer-key$|access-key/.test(long ?? ''),
       );
-      // The token of etcd is not secret: it only tells clusters apart.
+      // The etcd cluster token is not a secret: it only distinguishes clusters.
       const names = ['--initial-cluster-token'];
       expect(carrying.filter(({ long }) => !long!.endsWith('-file') && !names.includes(long!)).map(({ long }) => long)).toEqual([]);
     }
   });
 
-  test('end with the exit codes of the table of errors', () => {
+  test('use only exit codes from the error table', () => {
     const codes = new Set<number>([0, ...Object.values(ERRORS).map(({ exit }) => exit)]);
     expect(Object.keys(EXIT_CODES).map(Number)).toEqual([...codes].toSorted((a, b) => a - b));
     for (const { exitCodes: own = {} } of verbs) expect(Object.keys(own).filter((code) => !codes.has(Number(code)))).toEqual([]);
@@ -194,7 +191,7 @@ describe.each([
     for (const line of lines) expect({ line, parses: await parses(line) }).toEqual({ line, parses: true });
   });
 
-  test('names only documents that exist', () => {
+  test('links only to documents that exist', () => {
     const links = [...text.matchAll(/\]\((?!https?:)([^)#]+)/g)].map(([, link]) => link!);
     expect(links.length).toBeGreaterThan(0);
     expect(links.filter((link) => realFiles.stat(fileURLToPath(new URL(link, page))) === undefined)).toEqual([]);

@@ -11,7 +11,7 @@ interface Printed {
   readonly values: { readonly clusters: { readonly default: Record<string, unknown> } };
 }
 
-/** What the configuration is with these words around `config print`. */
+/** Returns the cluster configuration that results from these arguments before and after `config print`. */
 async function cluster(before: readonly string[], behind: readonly string[] = [], env: NodeJS.ProcessEnv = {}): Promise<unknown> {
   const output = recordedOutput();
   const code = await runCli([...before, 'config', 'print', '--to', folder, '--json', ...behind], { env, output });
@@ -25,7 +25,7 @@ async function refused(words: readonly string[]): Promise<{ code: number; text: 
   return { code, text: output.said.join('\n') };
 }
 
-describe('a command line as for etcdctl', () => {
+describe('an etcdctl-style command line', () => {
   test('can have flags before the command, with and without =', async () => {
     const flags = ['--endpoints', 'etcd:2379', '--command-timeout=7s', '--insecure-transport=false', '--dial-timeout', '3s'];
     const wanted = { endpoints: ['https://etcd:2379'], requestTimeout: '7s', dialTimeout: '3s' };
@@ -33,7 +33,7 @@ describe('a command line as for etcdctl', () => {
     expect(await cluster([], flags)).toMatchObject(wanted);
   });
 
-  test('can switch flags on and off with a value, which overrides variables', async () => {
+  test('can set boolean flags with a value, which overrides environment variables', async () => {
     const tls = (insecureSkipVerify: boolean): object => ({ tls: { insecureSkipVerify } });
     expect(await cluster([], ['--insecure-skip-tls-verify=true'])).toMatchObject(tls(true));
     const env = { ETCDCTL_INSECURE_SKIP_TLS_VERIFY: 'true' };
@@ -48,7 +48,7 @@ describe('a command line as for etcdctl', () => {
       expect(await cluster([], [word], { ETCD_WARDEN_DISCOVER: String(!discover) }), word).toMatchObject({ discover });
   });
 
-  test('can also switch off flags of the command itself', async () => {
+  test("can also turn off a command's own flags", async () => {
     const remove = ['member', 'remove', 'm1', '--voter=false', '--no-wait=false', '--to', folder];
     const { text } = await refused([...remove, '--cluster', 'X']);
     expect(text).toContain('--cluster: expected a name');
@@ -57,29 +57,32 @@ describe('a command line as for etcdctl', () => {
 
   test('names the flag whose value is missing', async () => {
     const { code, text } = await refused(['doctor', '--upgrade', '--endpoints', 'http://127.0.0.1:1']);
-    expect([code, text]).toEqual([2, expect.stringMatching(/--upgrade needs a value, but --endpoints follows[^]*--upgrade <minor>/)]);
+    expect([code, text]).toEqual([
+      2,
+      expect.stringMatching(/--upgrade needs a value, but is followed by --endpoints[^]*--upgrade <minor>/),
+    ]);
   });
 
-  test('keeps values that look like flags, and words after --', async () => {
+  test('keeps values that look like flags, and arguments after --', async () => {
     expect(await cluster([], ['--tls-server-name', '--json=false'])).toMatchObject({ tls: { serverName: '--json=false' } });
     // The error quotes the argument, which shows that it was neither parsed as a flag nor rewritten.
     for (const arg of ['--json=x', '--json=true']) expect((await refused(['config', '--', arg])).text).toContain(`action '${arg}'`);
   });
 
   test.each([
-    ['backup --json=maybe', '--json takes only the values true and false'],
+    ['backup --json=maybe', '--json accepts only true or false'],
     ['backup --password hunter2', 'use --password-file'],
     ['backup -w json', 'use --json'],
-    ['backup --auth-jwt-token=hunter2', 'log in with --user'],
+    ['backup --auth-jwt-token=hunter2', 'authenticate with --user'],
     ['backup -d example.org', 'use --endpoints'],
     ['defrag --cluster', '`defrag --all`'],
-    ['snapshot save x.db', 'etcd-warden backup --to FOLDER'],
+    ['snapshot save x.db', 'etcd-warden backup --to DIRECTORY'],
     ['--endpoints a:1 --cacert ca.crt snapshot status x.db', 'etcd-warden verify FILE'],
     ['endpoint health --cluster', 'etcd-warden status'],
-    ['etcd-snapshot save --s3', 'etcd-warden backup --to FOLDER'],
-    ['etcd snapshot-save --name x', 'etcd-warden backup --to FOLDER'],
+    ['etcd-snapshot save --s3', 'etcd-warden backup --to DIRECTORY'],
+    ['etcd snapshot-save --name x', 'etcd-warden backup --to DIRECTORY'],
     ['backup --s3-bucket x', '--to s3://BUCKET/PREFIX'],
-  ])('%s is refused with advice', async (line, hint) => {
+  ])('%s is rejected with a hint', async (line, hint) => {
     const { code, text } = await refused(line.split(' '));
     expect(code).toBe(2);
     expect(text).toContain(hint);

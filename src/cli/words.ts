@@ -1,4 +1,4 @@
-/** Lets command lines be written as for etcdctl: `--flag=true`, and flags before the command. */
+/** Accepts etcdctl-style command lines: `--flag=true`, and flags before the command. */
 import type { Command, Option } from 'commander';
 import { goBoolean } from '../config/given.ts';
 import { usageError } from '../errors.ts';
@@ -6,11 +6,11 @@ import { RENAMED_FLAGS } from './foreign.ts';
 
 export interface Adapted {
   readonly words: readonly string[];
-  /** Flags with their default value: they override variables, but commander ignores them. */
+  /** Flags that were explicitly set to their default. They override environment variables, but commander ignores them. */
   readonly switched: Readonly<Record<string, boolean | string>>;
 }
 
-/** Rewrites the words for commander. */
+/** Rewrites the arguments for commander. */
 export function adaptWords(words: readonly string[], program: Command): Adapted {
   const at = verbIndex(words, program);
   const command = program.commands.find((one) => one.name() === words[at]);
@@ -26,35 +26,34 @@ export function adaptWords(words: readonly string[], program: Command): Adapted 
     if (option === undefined) adapted.push(word);
     else if (option.required || option.optional) {
       adapted.push(`--${name}${value === undefined ? '' : `=${value}`}`);
-      // The next word is the value, even if it looks like a flag, unless it is one of this command.
+      // The next argument is the value even if it looks like a flag, unless it is a flag of this command.
       if (value === undefined && option.required && index + 1 < rest.length) {
         const next = rest[++index]!;
         const { name: follows, value: given } = partsOf(next);
         if (follows !== undefined && given === undefined && optionOf(command, follows) !== undefined)
-          throw usageError(`--${name} needs a value, but ${next} follows`, `the flag is: ${option.flags}`);
+          throw usageError(`--${name} needs a value, but is followed by ${next}`, `usage: ${option.flags}`);
         adapted.push(next);
       }
     } else {
       const on = value === undefined ? true : goBoolean(value);
-      if (typeof on === 'string') throw usageError(`--${name} takes only the values true and false`);
+      if (typeof on === 'string') throw usageError(`--${name} accepts only true or false`);
       const wanted = on !== (option.negate && option.long === `--${name}`);
       if (wanted !== option.negate) adapted.push(option.long!);
-      // Without any flag, commander reports `true` for `discover`. The text shows that the flag was
-      // given.
+      // Commander reports `true` for `discover` even without a flag. The string shows that the flag was given.
       else switched[option.attributeName()] = wanted ? 'true' : false;
     }
   }
   return { words: adapted, switched };
 }
 
-/** The position of the verb: the first word, or the first one after flags and their values. */
+/** Returns the index of the command: the first argument, or the first one after flags and their values. */
 function verbIndex(words: readonly string[], program: Command): number {
   const commands = program.commands.filter((command) => words.includes(command.name()));
   let at = 0;
   while (words[at]?.startsWith('-') === true) {
     const { name, value } = partsOf(words[at]!);
     const option = name === undefined ? undefined : commands.map((command) => optionOf(command, name)).find((one) => one !== undefined);
-    // Commander handles flags without a verb, such as --help, and reports unknown ones.
+    // Commander handles flags without a command, such as --help, and reports unknown flags.
     if (option === undefined) return 0;
     at += value === undefined && option.required ? 2 : 1;
   }

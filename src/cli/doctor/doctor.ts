@@ -1,4 +1,4 @@
-/** The work of `doctor`. */
+/** Implements the `doctor` command. */
 import { examine } from '../../doctor/examine.ts';
 import { worst } from '../../doctor/report.ts';
 import { CHECKS } from '../../doctor/types.ts';
@@ -16,7 +16,7 @@ export async function doctor(invocation: Invocation): Promise<Answer> {
   if (log !== undefined) return (await import('./log.ts')).explainLog(log, invocation);
   const cluster = clusterOf(loaded.config, chosenCluster(loaded));
   const upgradeTo = textOption(invocation, 'upgrade');
-  // A wrong one should not cost the time of an examination.
+  // Validates the version first, so that a typo does not cost a full doctor run.
   if (upgradeTo !== undefined) parseTarget(upgradeTo);
   const examination = await examine(cluster, { by: 'hand', checks: CHECKS, upgradeTo }, context);
   const verdict = worst(examination.checks.map((check) => check.verdict));

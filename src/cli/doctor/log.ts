@@ -1,4 +1,4 @@
-/** `doctor --log`: explains a log of etcd. It needs neither etcd nor a store. */
+/** Implements `doctor --log`, which analyzes an etcd log. It needs neither etcd nor a store. */
 import { createReadStream, statSync } from 'node:fs';
 import { addAbortSignal, type Readable } from 'node:stream';
 import { readFailure } from '../../config/files.ts';
@@ -22,14 +22,14 @@ import { findingText } from './text.ts';
 
 const PIECE_BYTES = 1024 * 1024;
 const PROGRESS_BYTES = 64 * PIECE_BYTES;
-/** Elections in the table: the last ones, after those without a leader for the longest time. */
+/** The table shows this many recent elections, after the elections with the longest leaderless periods. */
 const LAST = 20;
 
 export async function explainLog(file: string, { context, options }: Pick<Invocation, 'context' | 'options'>): Promise<Answer> {
-  if (options['upgrade'] !== undefined) throw usageError('--upgrade does not work with --log', 'run the two one after the other');
+  if (options['upgrade'] !== undefined) throw usageError('--upgrade does not work with --log', 'run them as separate commands');
   const { signal, now, progress } = context;
   const { input, size } = openInput(file);
-  // A pipe can be silent for a long time.
+  // A pipe can block for a long time.
   addAbortSignal(signal, input);
   let told = 0;
   try {
@@ -54,13 +54,13 @@ export async function explainLog(file: string, { context, options }: Pick<Invoca
   } catch (error) {
     const { code, syscall } = error as NodeJS.ErrnoException;
     if (code === undefined || syscall === undefined) throw error;
-    throw usageError(`the log ${file} cannot be read: ${readFailure(error)}`);
+    throw usageError(`cannot read the log ${file}: ${readFailure(error)}`);
   } finally {
     input.destroy();
   }
 }
 
-/** Without a look at the cluster, only the flags of this command tell how to reach it. */
+/** The cluster is not probed, so only the flags of this command show how to reach it. */
 function withWholeCommands(finding: Finding, { flagsFor = () => [] }: Pick<JobContext, 'flagsFor'>): Finding {
   const steps = (finding.steps ?? []).map((step): Step => {
     const commands = step.commands.map((line) => completed(line, flagsFor));
@@ -79,13 +79,13 @@ function openInput(file: string): { readonly input: Readable; readonly size: num
   const stat = statSync(file, { throwIfNoEntry: false });
   if (stat?.isDirectory() === true)
     throw usageError(
-      `--log needs a file, and ${file} is a folder`,
+      `--log needs a file, but ${file} is a directory`,
       `to read all files in it: cat ${quote(file)}/* | etcd-warden doctor --log -`,
     );
   return { input: createReadStream(file, { highWaterMark: PIECE_BYTES }), size: stat?.isFile() === true ? stat.size : undefined };
 }
 
-/** Fields of docs/json.md. */
+/** The fields are documented in docs/json.md. */
 function logJson({ verdict, findings, gaps, members, names, elections, lines, startMs, endMs }: LogReport): unknown {
   return {
     verdict,
@@ -141,7 +141,7 @@ function electionsText({ names, members, startMs = 0, endMs = 0, findings, elect
     .filter(({ contactLosses }) => contactLosses > 0)
     .map(
       (member) =>
-        `${labelOf(member, names)} alone lost the leader ${times(member.contactLosses)}, for up to ${formatDurationShort(member.longestContactLossMs)}, and found the same one again: examine its network and CPU`,
+        `only ${labelOf(member, names)} lost contact with the leader ${times(member.contactLosses)}, for up to ${formatDurationShort(member.longestContactLossMs)}, and reconnected to the same leader: check its network and CPU`,
     );
   const slow = members
     .filter(({ slowRequests, readWaits }) => slowRequests + readWaits > 0)
@@ -155,13 +155,13 @@ function electionsText({ names, members, startMs = 0, endMs = 0, findings, elect
   const columns = columnsFor(names);
   return [
     [
-      `${count(all, 'election')}${days >= 2 ? `, ${(all / days).toFixed(1)} a day` : ''}`,
+      `${count(all, 'election')}${days >= 2 ? `, ${(all / days).toFixed(1)} per day` : ''}`,
       longest[0] !== undefined && `; longest time without a leader: ${gapText(longest[0])}`,
     ]
       .filter((part) => part !== false)
       .join(''),
     losses.length > 0 &&
-      `lost the leadership: ${losses
+      `lost leadership: ${losses
         .slice(0, 10)
         .map(({ id, times: number }) => `${names.label(id)} ${times(number)}`)
         .join(', ')}`,
@@ -170,7 +170,7 @@ function electionsText({ names, members, startMs = 0, endMs = 0, findings, elect
     slow,
     '',
     kept.length > LAST && [
-      longest.length > 0 && ['longest times without a leader:', table(columns, longest), ''],
+      longest.length > 0 && ['longest periods without a leader:', table(columns, longest), ''],
       `last ${LAST} elections (--json has up to ${MOST_KEPT}):`,
     ],
     table(columns, kept.slice(-LAST)),
@@ -188,7 +188,7 @@ function columnsFor(names: Names): readonly Column<Election>[] {
   ];
 }
 
-/** Text logs of etcd 3.4 have full seconds only. */
+/** Text logs of etcd 3.4 have a resolution of one second. */
 function gapText({ leaderlessMs }: Election): string | undefined {
   if (leaderlessMs === undefined) return undefined;
   return leaderlessMs === 0 ? '<1s' : formatDurationShort(leaderlessMs);

@@ -1,4 +1,4 @@
-/** Prints an examination: the worst problem first, and one line for each check that found none. */
+/** Formats a doctor run: the worst problem first, and one line for each check that passed. */
 import { findingJson } from '../../doctor/json.ts';
 import { worst } from '../../doctor/report.ts';
 import type { CheckReport, Examination, Finding, Verdict } from '../../doctor/types.ts';
@@ -7,7 +7,7 @@ import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { nextText, stepsText } from '../output/steps.ts';
 import { indented, type Text } from '../output/text.ts';
 
-/** Fields of docs/json.md. */
+/** The fields are documented in docs/json.md. */
 export function examinationJson({ cluster, atMs, checks, steps: next = [] }: Examination): unknown {
   return {
     cluster,
@@ -27,7 +27,7 @@ export function examinationJson({ cluster, atMs, checks, steps: next = [] }: Exa
 
 const ORDER: readonly Verdict[] = ['bad', 'warn', 'unknown', 'ok'];
 
-/** All steps that come now stand at the end, where a terminal shows them. Those of other findings stay beside them. */
+/** The next steps come last, where they stay visible in a terminal. Other steps are shown with their finding. */
 export function examinationText({ checks, steps = [] }: Examination): Text {
   const sorted = checks.toSorted((a, b) => ORDER.indexOf(a.verdict) - ORDER.indexOf(b.verdict));
   const titles = new Set(steps.map(({ title }) => title));
@@ -47,6 +47,6 @@ export function findingText({ code, subject, measured, evidence = [], remedy, st
   const { verdict, title, why, act } = FINDINGS[code];
   return [
     `${verdict === 'bad' ? 'BAD' : verdict}: ${title}${subject === undefined ? '' : ` (${subject})`}`,
-    indented([measured, evidence.map((sentence) => `- ${sentence}`), `why: ${why}`, `do: ${remedy ?? act}`, stepsText(steps)], 2),
+    indented([measured, evidence.map((sentence) => `- ${sentence}`), `why: ${why}`, `remedy: ${remedy ?? act}`, stepsText(steps)], 2),
   ];
 }

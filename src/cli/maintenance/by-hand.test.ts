@@ -19,7 +19,7 @@ interface Case {
   readonly sight?: Sight;
   readonly round?: RoundResult | ((request: MaintainRequest, invocation: Invocation) => Promise<RoundResult>);
   readonly options?: Readonly<Record<string, unknown>>;
-  /** The answer at the terminal; undefined without a terminal. */
+  /** The response to the prompt. Undefined means that there is no terminal. */
   readonly says?: boolean | WardenError;
   readonly json?: boolean;
   readonly signal?: AbortSignal;
@@ -78,10 +78,10 @@ async function ran(given: Case, work: HandWork = CURE): Promise<Ran> {
 }
 
 describe('before the first step', () => {
-  test('shows the plan, and acts only after a yes', async () => {
+  test('shows the plan, and acts only after confirmation', async () => {
     const yes = await ran({ says: true });
-    expect(yes.output.said.join('\n')).toMatch(/STEP +ACTION +MEMBER +FREEZE +GAIN +REASON\n +1 +defrag +m2 +1\.6s +600 MiB/);
-    expect(yes.asked).toEqual(['defrag m2, freezing m2?']);
+    expect(yes.output.said.join('\n')).toMatch(/STEP +ACTION +MEMBER +PAUSE +GAIN +REASON\n +1 +defrag +m2 +1\.6s +600 MiB/);
+    expect(yes.asked).toEqual(['defrag m2, pausing m2?']);
     expect(yes.maintained).toEqual([{ cluster: 'default', work: CURE, elected: false, byHand: true }]);
     const no = await ran({ says: false });
     expect(no.answer).toMatchObject({ code: 'refused', message: 'not confirmed; nothing was changed' });
@@ -96,14 +96,14 @@ describe('before the first step', () => {
     }
   });
 
-  test('with --yes, shows the plan and does not ask; with --quiet, shows nothing', async () => {
+  test('with --yes, shows the plan without a prompt; with --quiet, shows nothing', async () => {
     const told = await ran({ options: { yes: true }, says: false });
     expect(told).toMatchObject({ asked: [], answer: { exitCode: 0 } });
     expect(told.output.said.join('\n')).toContain('defrag');
     expect((await ran({ options: { yes: true, quiet: true } })).output.said).toEqual([]);
   });
 
-  test('under NOSPACE and with --yes, waits for the end of an election', async () => {
+  test('under NOSPACE and with --yes, waits for an election to finish', async () => {
     const election = { rule: 'leader-unclear', member: undefined, message: 'voters name m1, m2 as leader' } as const;
     const plan = planOf([], { complete: false, noSpace: true, refusals: [election] });
     expect((await ran({ plan, options: { yes: true } })).maintained).toHaveLength(1);
@@ -114,39 +114,41 @@ describe('before the first step', () => {
     }
   });
 
-  test('warns that freezing the only voter stops the cluster', async () => {
+  test('warns that pausing the only voter makes the cluster unavailable', async () => {
     const { output, asked } = await ran({ sight: sightOf(['m1']), plan: planOf([defragOf('m1', { leads: true })]), says: true });
     expect(output.said.join('\n').replaceAll('\n', ' ')).toContain(
-      'warning: the whole cluster stops for about 1.6s (m1): no writes, no reads, no lease renewals, because it has only one voter',
+      'warning: the whole cluster is unavailable for about 1.6s (m1): no writes, no reads, no lease renewals, because it has only one voter',
     );
-    expect(asked).toEqual(['THE WHOLE CLUSTER STOPS meanwhile (see above). defrag m1, freezing m1?']);
+    expect(asked).toEqual(['THE WHOLE CLUSTER WILL BE UNAVAILABLE (see above). defrag m1, pausing m1?']);
   });
 
-  test('names the danger also without a terminal', async () => {
+  test('reports the outage even without a terminal', async () => {
     const { answer } = await ran({ sight: sightOf(['m1', 'm2']), plan: planOf([defragOf('m2'), defragOf('m1')]) });
     expect((answer as WardenError).message).toBe(
-      'not confirmed: defrag m2 and 1 more step; the whole cluster stops for about 1.6s (m2), then about 1.6s (m1): ' +
-        'no writes, no reads, no lease renewals, because it needs 2 of 2 voters, and 2 answer',
+      'not confirmed: defrag m2 and 1 more step; the whole cluster is unavailable for about 1.6s (m2), then about 1.6s (m1): ' +
+        'no writes, no reads, no lease renewals, because it needs 2 of 2 voters, and 2 are reachable',
     );
   });
 
-  test('warns if a voter is down and a freeze stops the others', async () => {
+  test('warns if a voter is down and a pause would break quorum', async () => {
     const sight = sightOf(['m1', 'm2', 'm3']);
     const members = sight.state.members.map((member) => (member.name === 'm3' ? memberState('m3', { reachable: false }) : member));
     const { output } = await ran({ sight: { ...sight, state: { ...sight.state, members } }, says: true });
-    expect(output.said.join('\n').replaceAll('\n', ' ')).toContain('it needs 2 of 3 voters, and 2 answer');
+    expect(output.said.join('\n').replaceAll('\n', ' ')).toContain('it needs 2 of 3 voters, and 2 are reachable');
   });
 
-  test('warns that a frozen leader stops the writes', async () => {
+  test('warns that a paused leader blocks writes', async () => {
     const { output } = await ran({ plan: planOf([defragOf('m1', { leads: true })]), says: true });
-    expect(output.said.join(' ').replaceAll('\n', ' ')).toContain('the leader is defragmented, because no other voter can lead');
+    expect(output.said.join(' ').replaceAll('\n', ' ')).toContain(
+      'the leader is defragmented, because no other voter can take over leadership',
+    );
   });
 
-  test('under NOSPACE, other commands name the cure, also for a cluster with a daemon', async () => {
+  test('under NOSPACE, other commands suggest the recovery command, which also works while a daemon runs', async () => {
     const sight = sightOf(['m1', 'm2', 'm3'], { alarms: [{ type: 'NOSPACE', memberId: '2a' }] });
     const text = async (given: Case, work: HandWork): Promise<string> => ((await ran({ ...given, sight }, work)).answer as TextAnswer).text;
     const told =
-      'This command does not change that\nhint: run `etcd-warden defrag --all --yes --no-coordinate`, which compacts, defragments and disarms';
+      'This command does not clear the alarm\nhint: run `etcd-warden defrag --all --yes --no-coordinate`, which compacts, defragments and disarms';
     const worthwhile: HandWork = { kind: 'defrag', members: 'all', worthwhile: true, degraded: false, yes: true };
     for (const work of [worthwhile, { ...worthwhile, members: ['m1'], worthwhile: false }, { kind: 'compact', yes: true } as const]) {
       expect(await text({ plan: planOf([]) }, work)).toContain(told);
@@ -156,9 +158,9 @@ describe('before the first step', () => {
     expect(await text({ plan: planOf([]) }, CURE)).not.toContain(told);
   });
 
-  test('warns before the question if NOSPACE will stay armed', async () => {
+  test('warns before the prompt if NOSPACE will remain active', async () => {
     const sight = sightOf(['m1', 'm2', 'm3'], { alarms: [{ type: 'NOSPACE', memberId: '2a' }] });
-    const told = 'warning: NOSPACE stays armed after these steps';
+    const told = 'warning: NOSPACE remains active after these steps';
     const half = planOf([defragOf('m2')]);
     expect((await ran({ sight, plan: half, says: true })).output.said.join('\n')).toContain(told);
     expect(((await ran({ sight, plan: half, options: { dryRun: true } })).answer as TextAnswer).text).toContain(told);
@@ -167,7 +169,7 @@ describe('before the first step', () => {
     expect((await ran({ plan: half, says: true })).output.said.join('\n')).not.toContain(told);
   });
 
-  test('says that --degraded has no effect without NOSPACE', async () => {
+  test('notes that --degraded has no effect without NOSPACE', async () => {
     const degraded: HandWork = { kind: 'defrag', members: 'all', worthwhile: false, degraded: true, yes: true };
     const told = 'note: --degraded has no effect';
     expect((await ran({ says: true }, degraded)).output.said.join('\n')).toContain(told);
@@ -176,15 +178,15 @@ describe('before the first step', () => {
     expect((await ran({ sight, says: true }, degraded)).output.said.join('\n')).not.toContain(told);
   });
 
-  test('warns if very little history stays', async () => {
+  test('warns if very little history is kept', async () => {
     const plan = planOf([{ kind: 'compact', revision: '4000', why: 'asked' }]);
     const told = async (revisions: number): Promise<string> =>
       (await ran({ plan, says: true }, { kind: 'compact', keep: { revisions }, yes: true })).output.said.join(' ').replaceAll('\n', ' ');
-    expect(await told(999)).toContain('slow watches and paged lists will have to start again');
-    expect(await told(1000)).not.toContain('start again');
+    expect(await told(999)).toContain('slow watches and paginated lists will have to restart');
+    expect(await told(1000)).not.toContain('have to restart');
   });
 
-  test('an interrupted question means that no step was started', async () => {
+  test('an interrupted prompt reports that no step was started', async () => {
     const stopped = new WardenError('interrupted', 'stopped by SIGINT', { hint: 'of a backup' });
     const { answer, maintained } = await ran({ says: stopped, signal: AbortSignal.abort(stopped) });
     expect(answer).toMatchObject({ code: 'interrupted', message: 'stopped by SIGINT; no further step was started' });
@@ -193,24 +195,24 @@ describe('before the first step', () => {
 
   test('does not report an alarm that it has just disarmed', async () => {
     const disarmed = planOf([], {
-      refusals: [{ rule: 'not-armed', member: undefined, message: 'no NOSPACE alarm is armed' }],
+      refusals: [{ rule: 'not-armed', member: undefined, message: 'no NOSPACE alarm is active' }],
     });
     const text = async (round: RoundResult): Promise<string> => ((await ran({ round, options: { yes: true } })).answer as TextAnswer).text;
-    expect(await text({ ...roundOf('done'), plan: disarmed })).not.toContain('left out');
-    expect(await text({ ...roundOf('nothing'), plan: disarmed })).toContain('left out (not-armed)');
+    expect(await text({ ...roundOf('done'), plan: disarmed })).not.toContain('skipped');
+    expect(await text({ ...roundOf('nothing'), plan: disarmed })).toContain('skipped (not-armed)');
   });
 
-  test('ends with 0 if nothing is due, 14 after a refusal, 11 if another process has the lock', async () => {
+  test('exits with code 0 if nothing is due, 14 after a refusal, and 11 if another process holds the lock', async () => {
     const nothing = await ran({ plan: planOf([]) });
     expect(nothing.answer).toMatchObject({ exitCode: 0, json: { outcome: 'nothing', actions: [] } });
-    expect((nothing.answer as TextAnswer).text).toBe('cluster default: nothing to do\nleft out (not-needed): no threshold is crossed');
-    const refusal = { rule: 'member-down' as const, member: 'm3', message: 'm3 does not answer', hint: 'replace it, or --degraded' };
+    expect((nothing.answer as TextAnswer).text).toBe('cluster default: nothing to do\nskipped (not-needed): no threshold is crossed');
+    const refusal = { rule: 'member-down' as const, member: 'm3', message: 'm3 does not respond', hint: 'replace it, or --degraded' };
     const down = await ran({ plan: planOf([], { complete: false, refusals: [refusal, { ...refusal, rule: 'no-quorum', member: 'm2' }] }) });
     expect((down.answer as TextAnswer).exitCode).toBe(14);
     expect((down.answer as TextAnswer).text.split('\n')).toEqual([
       'cluster default: REFUSED',
-      'refused (member-down): m3 does not answer',
-      'refused (no-quorum): m2: m3 does not answer',
+      'refused (member-down): m3 does not respond',
+      'refused (no-quorum): m2: m3 does not respond',
       'hint: replace it, or --degraded',
     ]);
     const many = ['m10', 'm2'].map((member) => ({ ...refusal, rule: 'member-slow' as const, member, message: `${member} is slow` }));
@@ -222,12 +224,14 @@ describe('before the first step', () => {
 });
 
 describe('--dry-run', () => {
-  test('tells how long the cluster rests between members, unless it accepts no writes', async () => {
+  test('shows the settle time between members, unless the cluster accepts no writes', async () => {
     const steps = ['m1', 'm2', 'm3'].map((name) => defragOf(name));
     const text = async (plan: Plan): Promise<string> => ((await ran({ plan, options: { dryRun: true } })).answer as TextAnswer).text;
-    expect(await text(planOf(steps))).toContain('note: the cluster rests between the members, 1m in total (--settle)');
-    expect(await text(planOf(steps.slice(0, 1)))).not.toContain('rests');
-    expect(await text(planOf(steps, { noSpace: true }))).not.toContain('rests');
+    expect(await text(planOf(steps))).toContain(
+      'note: the command waits between members for the cluster to settle, 1m in total (--settle)',
+    );
+    expect(await text(planOf(steps.slice(0, 1)))).not.toContain('to settle');
+    expect(await text(planOf(steps, { noSpace: true }))).not.toContain('to settle');
   });
 
   test('shows every step and every rule, and changes nothing', async () => {
@@ -265,17 +269,17 @@ describe('--dry-run', () => {
     });
     expect({ maintained, asked }).toEqual({ maintained: [], asked: [] });
     expect((answer as TextAnswer).text.split('\n')).toEqual([
-      'cluster default (abcd): NOSPACE is armed; this command would do the following',
-      'STEP  ACTION            MEMBER    FREEZE     GAIN  REASON',
-      '   1  compact           -              -        -  to revision 4000: keeps 1000 revisions',
-      '   2  await-compaction  m2, m3         -        -  a compaction is still running there',
-      '   3  defrag            m2          1.6s  600 MiB  67 % of it is free',
-      '   4  move-leader       m1 -> m2       -        -  m1 is next',
-      '   5  disarm            m1, 99         -        -  every member is below 80 %',
-      'note: the freeze of m2 is a guess (191 MiB/s): no defragmentation of 8.00 MiB or more was measured yet',
+      'cluster default (abcd): NOSPACE is active; this command would do the following',
+      'STEP  ACTION            MEMBER    PAUSE     GAIN  REASON',
+      '   1  compact           -             -        -  to revision 4000: keeps 1000 revisions',
+      '   2  await-compaction  m2, m3        -        -  a compaction is still running',
+      '   3  defrag            m2         1.6s  600 MiB  67 % of it is free',
+      '   4  move-leader       m1 -> m2      -        -  m1 is next',
+      '   5  disarm            m1, 99        -        -  every member is below 80 %',
+      'note: the predicted pause of m2 assumes 191 MiB/s: no defragmentation of 8.00 MiB or more has been measured yet',
       'note: some rules were not checked, because the metrics of m2 cannot be read: connection refused',
       'note: a note',
-      'left out (learner): m4: etcd refuses it',
+      'skipped (learner): m4: etcd refuses it',
       'hint: promote it',
       '',
       'VERDICT    RULE              MEMBER  REASON',
@@ -310,7 +314,7 @@ describe('--dry-run', () => {
     });
   });
 
-  test('warns of rules that a confirmation overrides', async () => {
+  test('warns about rules that confirmation overrides', async () => {
     const plan = planOf([defragOf('m2')], {
       gates: [
         { rule: 'kubernetes-compacts', member: undefined, verdict: 'overridden', message: 'Kubernetes compacts it' },
@@ -326,7 +330,7 @@ describe('--dry-run', () => {
     expect((await ran({ plan, says: true })).output.said.join('\n')).toMatch(warnings);
   });
 
-  test('ends with 0 if nothing is due, and with 14 after a refusal', async () => {
+  test('exits with code 0 if nothing is due, and 14 after a refusal', async () => {
     const options = { dryRun: true };
     expect((await ran({ options, plan: planOf([]) })).answer).toMatchObject({ exitCode: 0, json: { outcome: 'nothing' } });
     expect((await ran({ options, plan: planOf([], { complete: false }) })).answer).toMatchObject({
@@ -351,7 +355,7 @@ describe('the result', () => {
   ];
   const yes = { yes: true };
 
-  test('shows each action with its time and sizes, and the sum', async () => {
+  test('shows each action with its duration and sizes, and the total', async () => {
     const { answer } = await ran({
       options: yes,
       round: roundOf('done', { actions, plan: planOf([], { refusals: [{ rule: 'done', member: undefined, message: 'all done' }] }) }),
@@ -368,9 +372,9 @@ describe('the result', () => {
     });
   });
 
-  test('names a cure of NOSPACE, and the members that needed no defragmentation', async () => {
+  test('reports NOSPACE recovery, and the members that needed no defragmentation', async () => {
     const refusals = [
-      { rule: 'done', member: undefined, message: 'NOSPACE was cured in this round' },
+      { rule: 'done', member: undefined, message: 'NOSPACE was cleared in this round' },
       { rule: 'not-needed', member: 'm3', message: 'm3 is below 80 % of its quota already' },
     ] as const;
     const disarm = { action: 'disarm' as const, member: undefined, tookMs: 10, message: 'disarmed' };
@@ -380,10 +384,10 @@ describe('the result', () => {
     });
     const { text } = answer as TextAnswer;
     expect(text).toContain('cluster prod: done; 1 member defragmented, 572 MiB freed; NOSPACE disarmed\n');
-    expect(text).toMatch(/left out.*m3 is below 80 % of its quota already/);
+    expect(text).toMatch(/skipped.*m3 is below 80 % of its quota already/);
   });
 
-  test('a failure ends with the exit code of its error', async () => {
+  test('a failure exits with the code of its error', async () => {
     const failure = { code: 'no-quorum', message: 'the leader was lost', hint: 'look at status' };
     const { answer } = await ran({ options: yes, round: roundOf('failed', { actions, failure }) });
     expect((answer as TextAnswer).text.split('\n').slice(-3)).toEqual([
@@ -400,14 +404,14 @@ describe('the result', () => {
     expect([await code('locked'), await code('interrupted'), await code('surprise')]).toEqual([11, 130, 1]);
   });
 
-  test('a refusal during the work ends with 14', async () => {
+  test('a refusal during the round exits with code 14', async () => {
     const plan = planOf([], { complete: false, refusals: [{ rule: 'member-lagging', member: 'm3', message: 'behind by 9000' }] });
     const { answer } = await ran({ options: yes, round: roundOf('refused', { actions, plan }) });
     expect((answer as TextAnswer).exitCode).toBe(14);
     expect((answer as TextAnswer).text).toMatch(/cluster prod: REFUSED; .*\nrefused \(member-lagging\): m3: behind by 9000$/);
   });
 
-  test('an interruption names the frozen member', async () => {
+  test('an interruption names the paused member', async () => {
     const stopped = new WardenError('interrupted', 'stopped by SIGINT');
     async function interruptedAt(step: string): Promise<Answer | WardenError> {
       const controller = new AbortController();
@@ -426,12 +430,12 @@ describe('the result', () => {
     }
     expect(await interruptedAt('defrag')).toMatchObject({
       exitCode: 130,
-      message: 'stopped by SIGINT during the defragmentation of m2, which may still answer nothing',
+      message: 'stopped by SIGINT during the defragmentation of m2, which may still be unresponsive',
     });
     expect(await interruptedAt('settle')).toMatchObject({ exitCode: 130, message: 'stopped by SIGINT; no further step was started' });
   });
 
-  test('other errors stay as they are', async () => {
+  test('other errors are passed through', async () => {
     const round = (): Promise<RoundResult> => Promise.reject(new WardenError('permission-denied', 'root is needed'));
     expect((await ran({ options: yes, round })).answer).toMatchObject({ code: 'permission-denied' });
   });
@@ -445,7 +449,7 @@ describe('flags', () => {
     expect(await work(defrag, { all: true, member: ['m1'] })).toMatchObject({ code: 'usage' });
   });
 
-  test.each(['0', 'all', '-5', '10 minutes', ''])('--keep does not accept %j', async (keep) => {
+  test.each(['0', 'all', '-5', '10 minutes', ''])('--keep rejects %j', async (keep) => {
     expect(await work(compact, { keep })).toMatchObject({ code: 'usage', message: expect.stringContaining('10000') as unknown });
   });
 });

@@ -1,4 +1,4 @@
-/** The work of `compact`, `defrag` and `disarm`. The rules are those of the daemon. */
+/** Implements `compact`, `defrag` and `disarm`, with the same rules as the daemon. */
 import type { ClusterConfig } from '../../config/types.ts';
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
 import type { JobContext } from '../../context.ts';
@@ -21,13 +21,13 @@ import { chosenCluster } from '../selection.ts';
 import type { Answer, Invocation } from '../verb.ts';
 import { actionText, memberName, planJson, planText, refusalsText, stopsOf } from './plan.ts';
 
-/** Tests use their own. */
+/** Tests substitute their own implementation. */
 export interface MaintenanceJobs {
   preview(request: MaintainRequest, context: JobContext): Promise<{ readonly sight: Sight; readonly plan: Plan }>;
   maintain(request: MaintainRequest, context: JobContext): Promise<RoundResult>;
 }
 
-/** @throws WardenError `refused` without a confirmation, `interrupted`, and the errors of the jobs */
+/** @throws WardenError `refused` without confirmation, `interrupted`, and the errors of the jobs */
 export async function maintainByHand(
   invocation: Invocation,
   work: HandWork,
@@ -36,14 +36,14 @@ export async function maintainByHand(
   const { context, loaded, options } = invocation;
   const cluster = chosenCluster(loaded);
   const request: MaintainRequest = { cluster, work, elected: false, byHand: true };
-  context.progress({ step: 'look', message: `looking at the members of ${cluster}` });
+  context.progress({ step: 'look', message: `probing the members of ${cluster}` });
   const { sight, plan } = await jobs.preview(request, context);
   const yes = options['yes'] === true;
   const { maintenance } = clusterOf(loaded.config, cluster);
   const remarks = [restsText({ maintenance }, plan), warningsOf(request, sight, plan)];
   const cure = cureText(request, sight, policyOf(maintenance, true));
   if (options['dryRun'] === true) return dryRun(request, sight, plan, { yes, remarks, cure });
-  // With --yes, a cluster without writes is worth a wait for the end of an election.
+  // With --yes, it is worth waiting for an election to finish if the cluster accepts no writes.
   if (plan.action === undefined && !(yes && mayPass(plan))) {
     const outcome = plan.complete ? 'nothing' : 'refused';
     const answer = roundAnswer({ cluster, outcome, actions: [], plan, failure: undefined }, sight, cure);
@@ -63,7 +63,7 @@ export async function maintainByHand(
   }
 }
 
-/** Exit code 14 or 11 if a rule prevents everything. */
+/** Exits with code 14 or 11 if a rule blocks every step. */
 function dryRun(
   request: MaintainRequest,
   sight: Sight,
@@ -75,9 +75,9 @@ function dryRun(
   const outcome =
     plan.cannotEndNospace === true ? 'refused' : plan.action !== undefined ? 'planned' : plan.complete ? 'nothing' : 'refused';
   const result = {
-    planned: plan.noSpace ? 'NOSPACE is armed; this command would do the following' : 'this command would do the following',
+    planned: plan.noSpace ? 'NOSPACE is active; this command would do the following' : 'this command would do the following',
     nothing: 'nothing to do',
-    refused: plan.cannotEndNospace === true ? 'REFUSED, because this cannot end NOSPACE' : 'REFUSED',
+    refused: plan.cannotEndNospace === true ? 'REFUSED, because this cannot clear NOSPACE' : 'REFUSED',
   }[outcome];
   return {
     exitCode: outcome === 'refused' ? refusalCode(plan) : 0,
@@ -118,8 +118,8 @@ async function confirmPlan(invocation: Invocation, sight: Sight, plan: Plan, rem
   const stops = stopsOf(plan, state);
   const frozen = plan.steps.flatMap(({ action }) => (action.kind === 'defrag' ? [memberName(state, action.member)] : []));
   const question = [
-    ...(stops.length === 0 ? [] : ['THE WHOLE CLUSTER STOPS meanwhile (see above).']),
-    `${what}${frozen.length === 0 ? '' : `, freezing ${frozen.join(', then ')}`}?`,
+    ...(stops.length === 0 ? [] : ['THE WHOLE CLUSTER WILL BE UNAVAILABLE (see above).']),
+    `${what}${frozen.length === 0 ? '' : `, pausing ${frozen.join(', then ')}`}?`,
   ].join(' ');
   await confirm(invocation, [what, ...stops].join('; '), question).catch((error: unknown) => {
     throw context.signal.aborted ? interrupted(error, context.signal.reason, undefined) : error;
@@ -134,7 +134,7 @@ function hasNoSpace({ state }: Sight): boolean {
   return state.alarms.some(({ type }) => type === 'NOSPACE');
 }
 
-/** Otherwise "nothing to do" could end a command under NOSPACE. */
+/** Points to NOSPACE recovery. Otherwise a command could report only "nothing to do" while NOSPACE is active. */
 function cureText(request: MaintainRequest, sight: Sight, policy: Policy): Text {
   if (request.work.kind === 'disarm' || isCure(request) || !hasNoSpace(sight)) return undefined;
   const way = wayOutOfNoSpace(sight.state, policy);
@@ -143,29 +143,29 @@ function cureText(request: MaintainRequest, sight: Sight, policy: Policy): Text 
       ? `run \`${command('etcd-warden', ...way.words)}\`, which compacts, defragments and disarms`
       : way.kind === 'decision' && way.refusals[0]?.message;
   return [
-    'warning: NOSPACE is armed, so etcd accepts no writes. This command does not change that',
+    'warning: NOSPACE is active, so etcd rejects writes. This command does not clear the alarm',
     hint !== false && hint !== undefined && hintLine(hint),
   ];
 }
 
-/** So that a pause of half a minute does not look like a hang. */
+/** Announces the settle time, so that a wait of half a minute does not look like a hang. */
 function restsText({ maintenance }: Pick<ClusterConfig, 'maintenance'>, plan: Plan): Text {
   const ms = restsOf(plan, policyOf(maintenance, true));
-  return ms > 0 && `note: the cluster rests between the members, ${formatDurationShort(ms)} in total (--settle)`;
+  return ms > 0 && `note: the command waits between members for the cluster to settle, ${formatDurationShort(ms)} in total (--settle)`;
 }
 
-/** Kubernetes keeps at least the last five minutes. Few clients are further behind than this. */
+/** Kubernetes keeps at least the last five minutes. Few clients lag by more revisions than this. */
 const FEW_REVISIONS = 1_000;
 
 function warningsOf(request: MaintainRequest, sight: Sight, { steps }: Plan): Text {
   const { work } = request;
   if (work.kind === 'compact' && work.keep !== undefined && 'revisions' in work.keep && work.keep.revisions < FEW_REVISIONS)
-    return `warning: this keeps fewer than ${FEW_REVISIONS} revisions; slow watches and paged lists will have to start again`;
+    return `warning: this keeps fewer than ${FEW_REVISIONS} revisions; slow watches and paginated lists will have to restart`;
   if (!isCure(request)) return undefined;
   if (!hasNoSpace(sight))
-    return work.kind === 'defrag' && work.degraded ? 'note: --degraded has no effect, because NOSPACE is not armed' : undefined;
+    return work.kind === 'defrag' && work.degraded ? 'note: --degraded has no effect, because NOSPACE is not active' : undefined;
   if (steps.length === 0 || steps.some(({ action }) => action.kind === 'disarm')) return undefined;
-  return 'warning: NOSPACE stays armed after these steps; `etcd-warden disarm --dry-run` shows the reason';
+  return 'warning: NOSPACE remains active after these steps; `etcd-warden disarm --dry-run` shows the reason';
 }
 
 function roundAnswer(result: RoundResult, sight: Sight, cure: Text): Answer {
@@ -212,14 +212,14 @@ function roundText({ cluster, outcome, actions, plan, failure }: RoundResult): T
     ...(defrags.length === 0 ? [] : [`${count(defrags.length, 'member')} defragmented, ${formatBytes(freed)} freed`]),
     ...(actions.some(({ action }) => action === 'disarm') ? ['NOSPACE disarmed'] : []),
   ];
-  // The last plan still names the alarm that was just disarmed.
+  // The last plan still refers to the alarm that was just disarmed.
   const refusals = plan.refusals.filter(({ rule }) => rule !== 'done' && !(outcome === 'done' && rule === 'not-armed'));
   return [
     table(COLUMNS, actions),
     `cluster ${cluster}: ${[OUTCOMES[outcome], ...summary].join('; ')}`,
     failure !== undefined && [`${failure.code}: ${failure.message}`, failure.hint !== undefined && hintLine(failure.hint)],
     // After a failure, the last plan is out of date.
-    outcome !== 'failed' && refusalsText(refusals, outcome === 'refused' ? 'refused' : 'left out'),
+    outcome !== 'failed' && refusalsText(refusals, outcome === 'refused' ? 'refused' : 'skipped'),
   ];
 }
 
@@ -240,12 +240,12 @@ const COLUMNS: readonly Column<ActionResult>[] = [
 ];
 
 function interrupted(error: unknown, reason: unknown, frozen: string | undefined): unknown {
-  // The job itself may know more about the interruption.
+  // The job's own error may describe the interruption better.
   if (error instanceof WardenError && error.code === 'interrupted' && error !== reason) return error;
   const stopped = reason instanceof Error ? reason.message : 'stopped';
   if (frozen === undefined)
-    return new WardenError('interrupted', `${stopped}; no further step was started`, { hint: 'run the same command again to continue' });
-  return new WardenError('interrupted', `${stopped} during the defragmentation of ${frozen}, which may still answer nothing`, {
-    hint: 'wait until `etcd-warden status` shows that it answers, and defragment no other member before',
+    return new WardenError('interrupted', `${stopped}; no further step was started`, { hint: 'rerun the same command to continue' });
+  return new WardenError('interrupted', `${stopped} during the defragmentation of ${frozen}, which may still be unresponsive`, {
+    hint: 'do not defragment another member until `etcd-warden status` shows that this member responds',
   });
 }

@@ -1,4 +1,4 @@
-/** The plan of maintenance, for `--dry-run`, for the question before it, and for `status`. */
+/** Formats a maintenance plan for `--dry-run`, the confirmation prompt and `status`. */
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
 import { majority } from '../../etcd/voters.ts';
 import { contentText } from '../../maintenance/planner/live-data.ts';
@@ -10,7 +10,7 @@ import { aboutMember, rulesText } from '../output/rules.ts';
 import { type Column, table } from '../output/table.ts';
 import { labelled, type Text } from '../output/text.ts';
 
-/** Plans name members by their ids. */
+/** Plans refer to members by ID. */
 export function memberName(state: ClusterState, id: string): string {
   return state.members.find((member) => member.id === id)?.name ?? id;
 }
@@ -24,18 +24,18 @@ function membersOf(action: Action, state: ClusterState): string[] {
   return ids().map((id) => memberName(state, id));
 }
 
-/** `defrag m2` */
+/** Returns a short description such as `defrag m2`. */
 export function actionText(action: Action, state: ClusterState): string {
   const members = membersOf(action, state);
   switch (action.kind) {
     case 'compact':
       return `compact to revision ${action.revision}`;
     case 'await-snapshot':
-      return `wait until the snapshot from ${members.join(', ')} is read`;
+      return `wait until the snapshot from ${members.join(', ')} has been read`;
     case 'await-compaction':
       return `wait for the compaction on ${members.join(', ')}`;
     case 'move-leader':
-      return `move leadership from ${members.join(' to ')}`;
+      return `transfer leadership from ${members.join(' to ')}`;
     case 'defrag':
     case 'disarm':
       return `${action.kind} ${members.join(', ')}`;
@@ -47,9 +47,9 @@ function reasonOf(action: Action): string {
     case 'compact':
       return `to revision ${action.revision}: ${action.why}`;
     case 'await-snapshot':
-      return `a client reads a snapshot there, so compaction would free no space; waits ${formatDurationShort(action.atMostMs)} at most`;
+      return `a client is reading a snapshot from this member, so compaction would free no space; waits up to ${formatDurationShort(action.atMostMs)}`;
     case 'await-compaction':
-      return 'a compaction is still running there';
+      return 'a compaction is still running';
     case 'disarm':
     case 'move-leader':
     case 'defrag':
@@ -70,12 +70,12 @@ const STEPS: readonly Column<StepRow>[] = [
     title: 'MEMBER',
     value: ({ action, state }) => membersOf(action, state).join(action.kind === 'move-leader' ? ' -> ' : ', ') || undefined,
   },
-  { title: 'FREEZE', type: 'duration', value: ({ action }) => (action.kind === 'defrag' ? action.predictedMs : undefined) },
+  { title: 'PAUSE', type: 'duration', value: ({ action }) => (action.kind === 'defrag' ? action.predictedMs : undefined) },
   { title: 'GAIN', type: 'bytes', value: ({ action }) => (action.kind === 'defrag' ? action.gainBytes : undefined) },
   { title: 'REASON', wrap: true, value: ({ action }) => reasonOf(action) },
 ];
 
-/** The steps, and what to know before they are confirmed. */
+/** Formats the steps, with the warnings and notes to read before confirming. */
 export function planText(sight: Sight, plan: Plan): Text {
   const { state } = sight;
   const warned = plan.gates.filter(({ verdict }) => verdict === 'overridden' || verdict === 'warned');
@@ -88,26 +88,25 @@ export function planText(sight: Sight, plan: Plan): Text {
     warned.map((gate) => `warning: ${gate.rule}: ${aboutMember(gate)}`),
     labelled('warning', stopsOf(plan, state)),
     labelled('note', notesOf(sight, plan)),
-    refusalsText(plan.refusals, plan.action === undefined || plan.cannotEndNospace === true ? 'not done' : 'left out'),
+    refusalsText(plan.refusals, plan.action === undefined || plan.cannotEndNospace === true ? 'not done' : 'skipped'),
   ];
 }
 
-/** Sorted by rule, then by member. */
+/** Lists the refusals, sorted by rule and then by member. */
 export function refusalsText(refusals: readonly Refusal[], label: string): Text {
   const order = [...new Set(refusals.map(({ rule }) => rule))];
   const sorted = refusals.toSorted((a, b) => order.indexOf(a.rule) - order.indexOf(b.rule) || byName(a.member ?? '', b.member ?? ''));
   return rulesText(sorted, () => label);
 }
 
-/** `m2` before `m10` */
+/** Sorts `m2` before `m10`. */
 export function byName(a: string, b: string): number {
   return a.localeCompare(b, 'en', { numeric: true });
 }
 
 /**
- * What stops in the whole cluster while a member is frozen: everything, if the others are no
- * majority; writes and lease renewals, if the member is the leader. Empty if the others can
- * continue.
+ * Describes the cluster-wide outage while a member is paused. Everything stops if the other voters have no quorum.
+ * Writes and lease renewals stop if the member is the leader. The list is empty if the other members can continue.
  */
 export function stopsOf(plan: Plan, state: ClusterState): string[] {
   const freezes = plan.steps.flatMap(({ action }) => (action.kind === 'defrag' ? [action] : []));
@@ -119,17 +118,20 @@ export function stopsOf(plan: Plan, state: ClusterState): string[] {
   const up = voters.filter(({ reachable }) => reachable).length;
   const needed = majority(voters.length);
   if (freezes.length > 0 && up - 1 < needed) {
-    const reason = voters.length === 1 ? 'it has only one voter' : `it needs ${needed} of ${voters.length} voters, and ${up} answer`;
-    return [`the whole cluster stops for ${durations(freezes)}: no writes, no reads, no lease renewals, because ${reason}`];
+    const reason =
+      voters.length === 1
+        ? 'it has only one voter'
+        : `it needs ${needed} of ${voters.length} voters, and ${up} ${up === 1 ? 'is' : 'are'} reachable`;
+    return [`the whole cluster is unavailable for ${durations(freezes)}: no writes, no reads, no lease renewals, because ${reason}`];
   }
   const leading = freezes.filter(({ leads }) => leads);
   if (leading.length === 0) return [];
   return [
-    `the whole cluster accepts no writes and renews no leases for ${durations(leading)}: the leader is defragmented, because no other voter can lead`,
+    `the whole cluster accepts no writes and renews no leases for ${durations(leading)}: the leader is defragmented, because no other voter can take over leadership`,
   ];
 }
 
-/** How certain the plan is, and what the look at the cluster noticed. */
+/** Returns notes on how reliable the plan is, and on what the cluster probe found. */
 function notesOf({ state: { members }, notes }: Sight, plan: Plan): string[] {
   const names = (some: readonly MemberState[]): string =>
     some
@@ -146,7 +148,7 @@ function notesOf({ state: { members }, notes }: Sight, plan: Plan): string[] {
     ...(guessed.length === 0
       ? []
       : [
-          `the freeze of ${names(guessed)} is a guess (${formatBytes(guessed[0]!.rate.bytesPerSecond)}/s): no defragmentation of ${formatBytes(TELLING_BYTES)} or more was measured yet`,
+          `the predicted pause of ${names(guessed)} assumes ${formatBytes(guessed[0]!.rate.bytesPerSecond)}/s: no defragmentation of ${formatBytes(TELLING_BYTES)} or more has been measured yet`,
         ]),
     ...errors.map(([error, some]) => `some rules were not checked, because the metrics of ${names(some)} cannot be read: ${error}`),
     ...notes.filter((note) => !errors.some(([error]) => note.includes(error))),

@@ -14,18 +14,18 @@ function terminal(input: string, isTTY = true): { stdin: ReadStream; stderr: Wri
   };
 }
 
-describe('a question at the terminal', () => {
-  test.each(['y\n', 'yes\n', ' YES \n'])('%j is a yes', async (input) => {
+describe('a confirmation prompt', () => {
+  test.each(['y\n', 'yes\n', ' YES \n'])('%j confirms', async (input) => {
     const person = terminal(input);
     expect(await askAtTerminal(new AbortController().signal, person)!('put them?')).toBe(true);
     expect(person.shown()).toContain('put them? [y/N] ');
   });
 
-  test.each(['\n', 'n\n', 'yess\n', 'sure\n', ''])('%j is a no', async (input) => {
+  test.each(['\n', 'n\n', 'yess\n', 'sure\n', ''])('%j declines', async (input) => {
     expect(await askAtTerminal(new AbortController().signal, terminal(input))!('put them?')).toBe(false);
   });
 
-  test('without a terminal, there is no question', () => {
+  test('is not available without a terminal', () => {
     expect(askAtTerminal(new AbortController().signal, terminal('y\n', false))).toBeUndefined();
   });
 });

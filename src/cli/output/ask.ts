@@ -1,4 +1,4 @@
-/** Questions to the person at the terminal. */
+/** Interactive confirmation prompts. */
 import { createInterface } from 'node:readline/promises';
 import type { ReadStream, WriteStream } from 'node:tty';
 import { WardenError } from '../../errors.ts';
@@ -6,11 +6,10 @@ import type { Invocation } from '../verb.ts';
 import { printable } from './text.ts';
 
 /**
- * Asks before a change, unless `--yes` was given. With `--json`, a program runs the command, so
- * there is no question.
+ * Asks for confirmation before a change, unless `--yes` was given. `--json` implies a script, so there is no prompt.
  * @param what the change, for the error message
  * @param preview the option that shows the plan
- * @throws WardenError `refused` without a yes
+ * @throws WardenError `refused` without confirmation
  */
 export async function confirm(
   { options, ask, json }: Invocation,
@@ -24,7 +23,7 @@ export async function confirm(
   if (!(await ask(printable(question)))) throw new WardenError('refused', 'not confirmed; nothing was changed');
 }
 
-/** Undefined without a terminal. Only `y` and `yes` mean yes. */
+/** Returns undefined without a terminal. Only `y` and `yes` confirm. */
 export function askAtTerminal(
   signal: AbortSignal,
   { stdin, stderr }: { stdin: ReadStream; stderr: WriteStream } = process,

@@ -56,8 +56,8 @@ describe('a row of `list`', () => {
   test('shows for each intended store whether it has the copy', () => {
     expect(cell('STORES', {})).toBe('local s3');
     expect(cell('STORES', { copies: [good] })).toBe('local s3(missing)');
-    expect(cell('STORES', { copies: [good], unasked: ['s3'] })).toBe('local s3(not asked)');
-    expect(cell('STORES', { copies: [good] }, { unreachable: ['s3'] })).toBe('local s3(no answer)');
+    expect(cell('STORES', { copies: [good], unasked: ['s3'] })).toBe('local s3(not queried)');
+    expect(cell('STORES', { copies: [good] }, { unreachable: ['s3'] })).toBe('local s3(unreachable)');
     expect(cell('STORES', { copies: [good, { ...good, store: 's3', data: 'wrong-size' }] })).toBe('local s3(missing)');
   });
 
@@ -72,7 +72,7 @@ describe('a row of `list`', () => {
   });
 });
 
-describe('remarks', () => {
+describe('catalog notes', () => {
   const empty: Catalog = {
     cluster: 'prod',
     backups: [],
@@ -103,7 +103,7 @@ describe('remarks', () => {
     ]);
   });
 
-  test('names a changed manifest, although another store has the signed one', () => {
+  test('names a modified manifest even if another store has the signed one', () => {
     const backup = { id: '20261122T100000123Z-k3f9qa' };
     const oddity = { store: 's3', kind: 'not-signed', detail: 'its signature is not valid', modified: new Date(0) } as const;
     const oddities = [{ ...oddity, key: `prod/${backup.id}.r7.json` }];
@@ -112,10 +112,10 @@ describe('remarks', () => {
     expect(remarks([])).toEqual([expect.stringContaining(`1 backup without a trusted signature: ${backup.id}`)]);
   });
 
-  test('names backups with a doubtful time, and what their content tells', () => {
+  test('names backups with an uncertain time, and the bounds that their content shows', () => {
     const backups = [{ id: 'b1', doubt: { afterMs: 0, beforeMs: undefined } }] as unknown as Catalog['backups'];
     expect(catalogRemarks({ ...empty, backups })).toEqual([
-      'the time of b1 is doubtful: by its content, the data is newer than 1970-01-01T00:00:00.000Z. The clock was wrong, or the member was behind',
+      'the time of b1 is uncertain: its content shows that the data is newer than 1970-01-01T00:00:00.000Z. The clock was wrong, or the member was lagging',
     ]);
   });
 });

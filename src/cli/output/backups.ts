@@ -1,4 +1,4 @@
-/** Backups in tables and in JSON. */
+/** Formats backups as tables and as JSON. */
 import { idOfManifest, unsignedBackups } from '../../catalog/find.ts';
 import type { Doubt } from '../../catalog/doubts.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
@@ -11,7 +11,7 @@ import { count } from './text.ts';
 
 export interface BackupRow {
   readonly backup: Backup;
-  /** Undefined if there is only one. */
+  /** Undefined if there is only one generation. */
   readonly generation: number | undefined;
   readonly retention: string;
   readonly nowMs: number;
@@ -45,31 +45,31 @@ function labelOf({ manifest, held }: Backup): string {
   return [manifest.label, held === undefined ? '' : `held${held === '' ? '' : `: ${held}`}`].filter(Boolean).join('; ');
 }
 
-/** All intended stores. A copy counts as missing only if its store was read. */
+/** Lists all intended stores. A copy counts as missing only if its store was read. */
 function storesOf({ backup, unreachable }: BackupRow): string {
   return backup.manifest.stores
     .map((store) => {
-      if (unreachable.includes(store)) return `${store}(no answer)`;
-      if (backup.unasked.includes(store)) return `${store}(not asked)`;
+      if (unreachable.includes(store)) return `${store}(unreachable)`;
+      if (backup.unasked.includes(store)) return `${store}(not queried)`;
       const copy = backup.copies.find((candidate) => candidate.store === store);
       return copy?.manifest === 'present' && copy.data === 'present' ? store : `${store}(missing)`;
     })
     .join(' ');
 }
 
-/** The level of the last check. Before the first one, that of the backup itself. */
+/** Returns the level of the last verification, or that of the backup itself if it has not been verified since. */
 function verifiedOf({ copies, proof }: Backup): string {
   const levels = copies.map(({ store, check, verified }): [string, string] => {
     if (check?.outcome === 'failed') return [store, 'FAILED'];
     if (!verified) return [store, 'no'];
-    // A later check at a lower level finds the same bytes, which members confirmed.
+    // A later verification at a lower level checks the same bytes that the members confirmed.
     if (proof !== undefined) return [store, 'proved'];
     return [store, check?.outcome === 'ok' ? (check.level ?? 'stored') : 'content'];
   });
   return sameOrEach(levels) || 'no';
 }
 
-/** Once, if all stores have the same text; otherwise for each store. */
+/** Returns the text once if it is the same for all stores, otherwise once per store. */
 export function sameOrEach(texts: readonly (readonly [store: string, text: string])[]): string {
   const [first = '', ...others] = new Set(texts.map(([, text]) => text));
   return others.length === 0 ? first : texts.map((entry) => entry.join(' ')).join('; ');
@@ -97,7 +97,7 @@ export function backupJson(backup: Backup): Record<string, unknown> {
   };
 }
 
-/** Everything else that the stores hold. */
+/** Returns everything in the catalog except the backups. */
 export function catalogJson({ generations, seams, oddities, unreachable }: Catalog): Record<string, unknown> {
   return {
     generations,
@@ -107,7 +107,7 @@ export function catalogJson({ generations, seams, oddities, unreachable }: Catal
   };
 }
 
-/** A store can have hundreds of older backups. */
+/** Limits the listed IDs, because a store can have hundreds of older backups. */
 const NAMED = 20;
 
 function unsignedRemark(catalog: Pick<Catalog, 'backups' | 'oddities'>): string[] {
@@ -115,7 +115,7 @@ function unsignedRemark(catalog: Pick<Catalog, 'backups' | 'oddities'>): string[
   if (ids.length === 0) return [];
   const more = ids.length > NAMED ? ` and ${ids.length - NAMED} older ones` : '';
   return [
-    `${count(ids.length, 'backup')} without a trusted signature: ${ids.slice(-NAMED).join(', ')}${more}. Restores and retention ignore them. If they are yours, run \`etcd-warden sign\``,
+    `${count(ids.length, 'backup')} without a trusted signature: ${ids.slice(-NAMED).join(', ')}${more}. Restores and retention ignore them. If you trust them, run \`etcd-warden sign\``,
   ];
 }
 
@@ -123,8 +123,8 @@ function doubtText({ id, doubt }: Backup): string | undefined {
   if (doubt === undefined) return undefined;
   const { after, before } = doubtJson(doubt);
   const bounds = [after && `newer than ${after}`, before && `older than ${before}`].filter(Boolean).join(' and ');
-  const data = bounds === '' ? '' : `: by its content, the data is ${bounds}`;
-  return `the time of ${id} is doubtful${data}. The clock was wrong, or the member was behind`;
+  const data = bounds === '' ? '' : `: its content shows that the data is ${bounds}`;
+  return `the time of ${id} is uncertain${data}. The clock was wrong, or the member was lagging`;
 }
 
 function doubtJson(doubt: Doubt): Record<'after' | 'before', string | null> {
@@ -132,14 +132,14 @@ function doubtJson(doubt: Doubt): Record<'after' | 'before', string | null> {
   return { after: text(doubt.afterMs), before: text(doubt.beforeMs) };
 }
 
-/** Problems that the owner should know. */
+/** Lists problems in the catalog that the operator should know about. */
 export function catalogRemarks({ cluster, backups, generations, seams, oddities, unreachable }: Catalog): string[] {
   const accept = `if this is the right cluster: ${command('etcd-warden', 'accept-cluster', '--cluster', cluster)}`;
   return [
     ...unreachable.map(({ store, error }) => `store ${store} could not be listed: ${error.message}`),
     ...unsignedRemark({ backups, oddities }),
     ...oddities
-      // If another store has the signed manifest, this one was changed or replaced.
+      // If another store has the signed manifest, this copy was modified or replaced.
       .filter(({ kind, key }) => kind !== 'not-signed' || backups.some(({ id }) => id === idOfManifest(key)))
       .map(({ store, key, kind, detail }) => `${store}: ${key}: ${kind} (${detail})`),
     ...generations
@@ -155,7 +155,7 @@ export function catalogRemarks({ cluster, backups, generations, seams, oddities,
       .filter(({ accepted }) => !accepted)
       .map(
         ({ id }) =>
-          `${id} may come from another cluster than the backups before it, so the newest verified one of those is kept; ${accept}`,
+          `${id} may come from a different cluster than the earlier backups, so the newest verified backup before it is kept; ${accept}`,
       ),
     ...backups.flatMap((backup) => doubtText(backup) ?? []),
   ];

@@ -18,15 +18,15 @@ describe('failures', () => {
     expect(JSON.parse(output.printed.join(''))).toEqual({ error: { code: 'locked', message: 'the lock is taken', hint: 'wait' } });
   });
 
-  test('adds the cause if it says something new', () => {
+  test('appends the cause if it adds information', () => {
     const cause = new Error('connect ECONNREFUSED');
-    expect(describeFailure(new WardenError('unreachable', 'm1 does not answer', { cause })).text).toBe(
-      'm1 does not answer (connect ECONNREFUSED)',
+    expect(describeFailure(new WardenError('unreachable', 'm1 does not respond', { cause })).text).toBe(
+      'm1 does not respond (connect ECONNREFUSED)',
     );
     expect(describeFailure(new WardenError('unreachable', 'm1: connect ECONNREFUSED', { cause })).text).toBe('m1: connect ECONNREFUSED');
     const system = Object.assign(new Error("ENOENT: no such file or directory, statfs '/x'"), { code: 'ENOENT' });
-    expect(describeFailure(new WardenError('disk-failed', 'cannot use /x: no such folder (ENOENT)', { cause: system })).text).toBe(
-      'cannot use /x: no such folder (ENOENT)',
+    expect(describeFailure(new WardenError('disk-failed', 'cannot use /x: no such directory (ENOENT)', { cause: system })).text).toBe(
+      'cannot use /x: no such directory (ENOENT)',
     );
     expect(describeFailure(new TypeError('fetch failed', { cause })).text).toBe('fetch failed (connect ECONNREFUSED)');
   });

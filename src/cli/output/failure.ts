@@ -1,4 +1,4 @@
-/** How a command reports that it failed. */
+/** Reports the failure of a command. */
 import { asError, type ErrorCode, ERRORS, WardenError } from '../../errors.ts';
 import { hintLine } from './hint.ts';
 import { jsonText } from './json.ts';
@@ -7,7 +7,7 @@ import { printable } from './text.ts';
 
 export interface Failure {
   readonly exitCode: number;
-  /** For programs, as in docs/json.md. */
+  /** The error document described in docs/json.md. */
   readonly json: unknown;
   readonly text: string;
 }
@@ -18,7 +18,7 @@ export function describeFailure(thrown: unknown): Failure {
     error instanceof WardenError ? error : ({ code: error.name === 'AbortError' ? 'interrupted' : 'failed', hint: undefined } as const);
   const { problems } = error as { problems?: unknown };
   const message = messageWithCause(error);
-  // Only the list of a configuration's problems has lines. Elsewhere a line break comes from a name.
+  // Only a list of configuration problems spans several lines. In other messages, a line break comes from a name.
   const lines = problems === undefined ? [message] : message.split('\n');
   return {
     exitCode: ERRORS[code].exit,
@@ -27,17 +27,17 @@ export function describeFailure(thrown: unknown): Failure {
   };
 }
 
-/** Adds the cause if it says something new: `fetch failed` alone explains nothing. */
+/** Appends the cause if it adds information: `fetch failed` alone explains nothing. */
 function messageWithCause(error: Error): string {
   const own = messageOf(error);
   if (!(error.cause instanceof Error)) return own;
   const cause = messageOf(error.cause);
-  // After "no such folder (ENOENT)", the system's own message for ENOENT adds nothing.
+  // After "no such directory (ENOENT)", the system's own ENOENT message adds nothing.
   const [code] = /\bE[A-Z]{4,}\b/.exec(cause) ?? [];
   return own.includes(cause) || (code !== undefined && own.includes(code)) ? own : `${own} (${cause})`;
 }
 
-/** Node gives no message to the error of a connection that failed on every address, only a code. */
+/** When a connection fails on every address, Node's error has a code but no message. */
 function messageOf(error: Error): string {
   return error.message || ((error as NodeJS.ErrnoException).code ?? error.name);
 }
@@ -47,7 +47,7 @@ export function printFailure(failure: Failure, output: Output, json: boolean): v
   else output.err(`${output.style('red', 'error:')} ${failure.text}`);
 }
 
-/** For work on several objects: 3 if only some failed. Each has a code, or undefined. */
+/** Returns the exit code for work on several objects: 3 if only some failed. Each entry is an error code, or undefined for success. */
 export function commonExitCode(codes: readonly (ErrorCode | undefined)[]): number {
   const failed = codes.filter((code) => code !== undefined);
   const [reason, ...others] = new Set(failed);

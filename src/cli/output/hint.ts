@@ -1,4 +1,4 @@
-/** Starts the line of a hint. suggested.ts completes a command that directly follows it. */
+/** The prefix of a hint line. `withFlags` completes a command that directly follows it. */
 export const HINT_LABEL = 'hint: ';
 
 export function hintLine(hint: string): string {

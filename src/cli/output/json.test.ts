@@ -16,7 +16,7 @@ describe('a JSON document with a long list', () => {
     expect(JSON.parse(output.printed.join(''))).toEqual({ a: { b: 1 }, list: Array.from({ length: count }, (_, i) => i), count });
   });
 
-  test('is complete after a failure, and has the error', async () => {
+  test('remains valid after a failure, and contains the error', async () => {
     const output = recordedOutput();
     async function* broken(): AsyncGenerator<number, void, undefined> {
       yield 1;
@@ -27,7 +27,7 @@ describe('a JSON document with a long list', () => {
     expect(JSON.parse(output.printed.join(''))).toEqual({ a: 1, list: [1], error: { code: 'bolt-damaged', message: 'page 3' } });
   });
 
-  test('escapes characters that change a terminal', () => {
+  test('escapes terminal control characters', () => {
     const value = { a: '\u001b\u007f\u009b\u202e\u2028é' };
     expect(jsonText(value)).not.toMatch(/[\u007f-\u009f\u2028\u202e]/u);
     expect(JSON.parse(jsonText(value))).toEqual(value);
@@ -40,7 +40,7 @@ describe('a long table', () => {
     { title: 'KEY', wrap: true, value: (row: number) => `key ${row}` },
   ];
 
-  test('has its titles once, and aligned columns', async () => {
+  test('prints its header once, and aligns the columns', async () => {
     const output = recordedOutput();
     await printTable(columns, numbers(450), output);
     const lines = output.printed.join('').trimEnd().split('\n');

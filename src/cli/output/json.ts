@@ -1,30 +1,29 @@
-/** JSON documents on standard output. docs/json.md promises their fields to other programs. */
+/** Prints JSON documents to standard output. Their fields are a public interface (docs/json.md). */
 import { errorDetails, ERRORS } from '../../errors.ts';
 import type { Output } from './terminal.ts';
 
-/** Characters that change a terminal, and that `JSON.stringify` does not escape. */
+/** Terminal control characters that `JSON.stringify` does not escape. */
 const UNSAFE = /[\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
 
 export function jsonText(value: unknown, indent = 2): string {
-  // 64-bit numbers are strings, because many programs would round them.
+  // 64-bit numbers are strings, because many JSON parsers would round them.
   const text = JSON.stringify(value, (_name, part: unknown) => (typeof part === 'bigint' ? String(part) : part), indent);
   return text.replaceAll(UNSAFE, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
-/** JSON leaves out fields that are `undefined`. Those that docs/json.md promises are `null` instead. */
+/** JSON omits `undefined` fields. The fields that docs/json.md guarantees become `null` instead. */
 export function nullable(fields: Readonly<Record<string, unknown>>): Record<string, unknown> {
   return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, value ?? null]));
 }
 
-/** These fields of an object, as {@link nullable}. */
+/** Picks fields of an object, with `null` for missing values as in {@link nullable}. */
 export function pick<From extends object>(from: From, ...names: readonly (keyof From & string)[]): Record<string, unknown> {
   return Object.fromEntries(names.map((name) => [name, from[name] ?? null]));
 }
 
 /**
- * For lists that do not fit into memory: prints one document with the fields of `head`, the list,
- * and the fields of `tail`. If the list breaks off, the field `error` takes the place of `tail`, so
- * that the document stays complete.
+ * Streams a list that does not fit in memory. Prints one document with the fields of `head`, the list, and the fields
+ * of `tail`. If the list fails midway, the field `error` replaces `tail`, so that the document remains valid.
  * @returns the exit code
  */
 export async function printJsonList(

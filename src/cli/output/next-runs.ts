@@ -1,17 +1,17 @@
-/** When the daemon takes the next backups of a cluster. */
+/** Computes the next scheduled backup times of a cluster. */
 import { runsOf } from '../../config/cron.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 
 export interface NextRuns {
   readonly cron: string;
   readonly timeZone: string;
-  /** Without the random delay. `local` is the same time with the offset of the time zone. */
+  /** The times exclude the jitter. `local` is the same time with the offset of the time zone. */
   readonly next: readonly { readonly time: string; readonly local: string }[];
 }
 
 const SHOWN = 2;
 
-/** Undefined for a cluster without a schedule. */
+/** Returns undefined for a cluster without a schedule. */
 export function nextRuns({ backup: { schedule } }: Pick<ClusterConfig, 'backup'>, now: Date): NextRuns | undefined {
   const { cron, timeZone } = schedule;
   if (cron === undefined) return undefined;
@@ -22,7 +22,7 @@ export function nextRuns({ backup: { schedule } }: Pick<ClusterConfig, 'backup'>
   return { cron, timeZone, next };
 }
 
-/** `next backups: 2026-12-19 02:00 and 2026-12-20 02:00 Asia/Shanghai, which is … UTC` */
+/** Example: `next backups: 2026-12-19 02:00 and 2026-12-20 02:00 in Asia/Shanghai, which is … UTC`. */
 export function nextRunsText({ timeZone, next }: NextRuns): string {
   const length = next.every(({ time }) => time.slice(17, 19) === '00') ? 'YYYY-MM-DD hh:mm'.length : 'YYYY-MM-DD hh:mm:ss'.length;
   const list = (times: readonly string[]): string => times.map((time) => time.slice(0, length).replace('T', ' ')).join(' and ');

@@ -19,11 +19,11 @@ describe('progress', () => {
 
   test('without a total, shows no time left; without bytes, shows the duration of long steps', () => {
     expect(describeProgress({ step: 'copy', subject: 's3', bytes: MIB }, 1000)).toBe('copy s3: 1.00 MiB, 1.00 MiB/s');
-    expect(describeProgress({ step: 'choose', message: 'asking the members' }, 500)).toBe('asking the members');
-    expect(describeProgress({ step: 'choose', message: 'asking the members' }, 12_000)).toBe('asking the members (12s)');
+    expect(describeProgress({ step: 'choose', message: 'querying the members' }, 500)).toBe('querying the members');
+    expect(describeProgress({ step: 'choose', message: 'querying the members' }, 12_000)).toBe('querying the members (12s)');
   });
 
-  test('shows no rate from the first moment', () => {
+  test('shows no rate at the very start of a step', () => {
     const event = { step: 'stream', message: 'streaming', bytes: MIB, totalBytes: 2 * MIB };
     for (const elapsedMs of [0, 0.007]) expect(describeProgress(event, elapsedMs)).toBe('streaming: 1.00 MiB of 2.00 MiB');
   });
@@ -42,7 +42,7 @@ describe('progress', () => {
     expect(output.said).toEqual([]);
   });
 
-  test('the live line is cut to the width of the terminal', () => {
+  test('the live line is truncated to the terminal width', () => {
     const output = recordedOutput({ live: true, errWidth: 40 });
     const progress = progressLine(output, { quiet: false });
     progress.update({ step: 'read', message: 'x'.repeat(100) });
@@ -81,7 +81,7 @@ describe('progress', () => {
     expect(quiet.said).toEqual([]);
   });
 
-  test('a log file gets a line every 10 s, also without news', () => {
+  test('a log file gets a line every 10 s, even without new events', () => {
     const output = recordedOutput();
     const progress = progressLine(output, { quiet: false });
     progress.update({ step: 'stream', message: 'streaming', bytes: 10 * MIB, totalBytes: 100 * MIB });
@@ -121,10 +121,10 @@ describe('progress', () => {
     expect(output.said).toEqual(['SIGINT: stopping']);
   });
 
-  test('after a question or a printed plan, the next sign of life comes within 10 s, also without news', () => {
+  test('after a prompt or a printed plan, progress is reported within 10 s, even without new events', () => {
     const output = recordedOutput();
     const progress = progressLine(output, { quiet: false });
-    progress.update({ step: 'look', message: 'looking at the members' });
+    progress.update({ step: 'look', message: 'probing the members' });
     progress.note('the plan');
     vi.advanceTimersByTime(10_000);
     const resume = progress.pause();
@@ -132,7 +132,7 @@ describe('progress', () => {
     resume();
     vi.advanceTimersByTime(10_000);
     progress.end();
-    expect(output.said).toEqual(['the plan', 'looking at the members (10s)', 'looking at the members (10s)']);
+    expect(output.said).toEqual(['the plan', 'probing the members (10s)', 'probing the members (10s)']);
   });
 
   test('--quiet prints nothing', () => {

@@ -1,25 +1,28 @@
-/** Reports progress: in a terminal on one live line, in a log file every ten seconds. */
+/** Reports progress: on one live line in a terminal, and every ten seconds in a log file. */
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
 import type { ProgressEvent } from '../../context.ts';
 import type { Output } from './terminal.ts';
 import { cutTo, printable } from './text.ts';
 
 const LIVE_INTERVAL_MS = 100;
-/** Without news, the live line is drawn again this often, so that its times move on. */
+/** Without new events, the live line is redrawn at this interval, so that its times advance. */
 const LIVE_TICK_MS = 1000;
 const LOG_INTERVAL_MS = 10_000;
-/** A step without bytes shows its duration only after this time. */
+/** A step without a byte count shows its duration only after this time. */
 const LONG_STEP_MS = 2000;
-/** The first bytes of a step often arrive with its first event. A rate of that moment would be absurd. */
+/** The first bytes of a step often arrive with its first event, which would give an absurd rate. */
 const RATE_AFTER_MS = 250;
-/** Between the result of a step and the next one, a person must not have to guess whether the command hangs. */
+/** Shown between two steps, so that the command does not appear to hang. */
 const BETWEEN: ProgressEvent = { step: 'next', message: 'still working' };
 
 export interface ProgressLine {
   update(event: ProgressEvent): void;
-  /** Prints a line that stays, above the live one. */
+  /** Prints a permanent line above the live line. */
   note(text: string): void;
-  /** Clears the live line until the next event. @returns shows the same step again, for example after a question */
+  /**
+   * Clears the live line until the next event.
+   * @returns a function that shows the same step again, for example after a prompt
+   */
   pause(): () => void;
   end(): void;
 }
@@ -30,9 +33,9 @@ export function progressLine(output: Output, options: { readonly quiet: boolean 
   let stepStart = 0;
   let shownAt = performance.now();
   let drawn = false;
-  /** Results that are printed only if the work turns out to be long. */
+  /** Step results that are printed only if the command turns out to take long. */
   const held: string[] = [];
-  // A timer, because work that is stuck reports no events.
+  // A timer is needed, because stuck work reports no events.
   const ticking = options.quiet ? undefined : setInterval(show, output.live ? LIVE_TICK_MS : LOG_INTERVAL_MS);
   ticking?.unref();
 
@@ -46,7 +49,7 @@ export function progressLine(output: Output, options: { readonly quiet: boolean 
       return;
     }
     drawn = true;
-    // Cut, because a wrapped line cannot be replaced.
+    // The line is truncated, because a wrapped line cannot be replaced.
     output.rewrite(cutTo(text, Math.max(10, output.errWidth - 1)));
   }
 
@@ -74,7 +77,7 @@ export function progressLine(output: Output, options: { readonly quiet: boolean 
     update(event) {
       if (options.quiet) return;
       if (event.finished === true) {
-        // In a log file, the result of short work says enough.
+        // In a log file, the final result of a short command is enough.
         held.push(printable(event.message ?? event.step));
         if (output.live || performance.now() - began >= LOG_INTERVAL_MS) held.splice(0).forEach(note);
         latest = BETWEEN;
@@ -96,7 +99,7 @@ export function progressLine(output: Output, options: { readonly quiet: boolean 
   };
 }
 
-/** `streaming from m1: 1.20 GiB of 2.00 GiB, 310 MiB/s, 3.0s left` */
+/** Example: `streaming from m1: 1.20 GiB of 2.00 GiB, 310 MiB/s, 3.0s left`. */
 export function describeProgress(event: ProgressEvent, elapsedMs: number): string {
   const { message, step, subject, bytes, totalBytes } = event;
   const what = printable(message ?? [step, subject].filter(Boolean).join(' '));

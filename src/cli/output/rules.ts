@@ -1,4 +1,4 @@
-/** Rules that were checked before a change of the cluster, for maintenance and membership. */
+/** Formats the safety rules that are checked before maintenance and membership changes. */
 import { hintLine } from './hint.ts';
 import { type Column, table } from './table.ts';
 import type { Text } from './text.ts';
@@ -10,7 +10,7 @@ export interface CheckedRule {
   readonly hint?: string | undefined;
 }
 
-/** One line for each rule. A hint that several rules share follows the last one. */
+/** Prints one line per rule. A hint that several rules share follows the last of them. */
 export function rulesText<Rule extends CheckedRule>(rules: readonly Rule[], label: (rule: Rule) => string): Text {
   return rules.map((rule, at) => {
     const { hint } = rule;
@@ -23,7 +23,7 @@ export function aboutMember({ member, message }: CheckedRule): string {
   return member === undefined || message.includes(member) ? message : `${member}: ${message}`;
 }
 
-/** Every rule with its verdict. */
+/** Lists every rule with its verdict. */
 export function rulesTable(rules: readonly (CheckedRule & { readonly verdict: string })[]): Text {
   return rules.length === 0 ? undefined : ['', table(COLUMNS, rules)];
 }

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { stepsText } from './steps.ts';
 import { render } from './text.ts';
 
-test('a step shows its machine, reason, notes, commands and answer, and never wraps a command', () => {
+test('a step shows its host, reason, notes, commands and expected output, and never wraps a command', () => {
   const long = `etcdctl ${'--flag '.repeat(10)}`;
   const steps = [
     {
@@ -34,7 +34,7 @@ test('a step shows its machine, reason, notes, commands and answer, and never wr
 3. restart them, wherever they run`);
 });
 
-test('the same step on several machines has one number', () => {
+test('the same step on several hosts has one number', () => {
   const steps = ['m1', 'm2'].map((where) => ({ title: 'stop it', where, commands: [`stop ${where}`], answer: 'nothing' }));
   expect(render(stepsText([...steps, { title: 'start it', commands: [] }]), 80)).toBe(`1. stop it
 

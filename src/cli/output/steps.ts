@@ -4,7 +4,7 @@ import { indented, render, type Text, verbatim } from './text.ts';
 
 const INDENT = 3;
 
-/** Steps that follow each other, have the same title and differ in their machine share a number. */
+/** Consecutive steps that have the same title and differ only in their host share a number. */
 export function stepsText(steps: readonly Step[]): Text {
   const groups: Step[][] = [];
   for (const step of steps) {
@@ -15,7 +15,7 @@ export function stepsText(steps: readonly Step[]): Text {
   return groups.map((group, index) => groupText(group, index + 1));
 }
 
-/** The steps that come next, between empty lines. */
+/** Formats the next steps, surrounded by empty lines. */
 export function nextText(steps: readonly Step[]): Text {
   return steps.length > 0 && ['', 'what to do next:', trimmed(stepsText(steps)), ''];
 }
@@ -45,7 +45,7 @@ function groupText(group: readonly Step[], number: number): Text {
             .filter((note) => !shared.includes(note))
             .map(noteText),
           commandsText(step.commands),
-          // The same answer for all members stands once, at the end.
+          // Expected output that is the same for all members is printed once, at the end.
           step.answer !== undefined && (step.answer !== lastAnswer || index === group.length - 1) && ['', `prints: ${step.answer}`],
         ]),
       ],
@@ -55,7 +55,7 @@ function groupText(group: readonly Step[], number: number): Text {
   ];
 }
 
-/** A title and commands need no empty lines between them. */
+/** A step with only a title and commands needs no empty lines. */
 function isShort(step: Step): boolean {
   return step.why === undefined && step.answer === undefined && notesOf(step).length === 0;
 }
@@ -69,12 +69,12 @@ export function noteText(note: string): Text {
   return [`note: ${sentence}`, commandsText(commands), commands.length > 0 && ''];
 }
 
-/** Four columns from the margin, as Markdown marks code. */
+/** Commands are four columns from the margin, like a Markdown code block. */
 export function commandsText(lines: readonly string[]): Text {
   return lines.length > 0 && ['', verbatim(lines.join('\n').replaceAll(/^/gm, ' '))];
 }
 
-/** Further lines of a paragraph are indented. */
+/** Formats a paragraph with a hanging indent. */
 export function hanging(text: string, spaces: number): Text {
   return (width, edit) => render(indented(text, spaces), width, edit).slice(spaces);
 }

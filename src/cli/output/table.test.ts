@@ -19,7 +19,7 @@ const spareColumns: readonly Column<Row>[] = [
 ];
 
 describe('tables', () => {
-  test('columns are as wide as their widest cell, and numbers are aligned to the right', () => {
+  test('columns are as wide as their widest cell, and numbers are right-aligned', () => {
     const rows = [
       { name: 'a', size: '1 KiB' },
       { name: 'longer', size: '20 MiB' },
@@ -27,7 +27,7 @@ describe('tables', () => {
     expect(renderTable(columns, rows, Infinity)).toBe(['NAME      SIZE', 'a        1 KiB', 'longer  20 MiB'].join('\n'));
   });
 
-  test('a letter of Chinese takes two columns, and a mark none', () => {
+  test('a Chinese character takes two columns, and a combining mark none', () => {
     const rows = [
       { name: '升级', size: '1 B' },
       { name: 'cafe\u0301', size: '20 B' },
@@ -37,7 +37,7 @@ describe('tables', () => {
     expect(wrapped).toBe(['NAME  WHY', `a     ${'升'.repeat(12)}`, `      ${'升'.repeat(8)}`].join('\n'));
   });
 
-  test('a column without values is left out', () => {
+  test('a column without values is omitted', () => {
     expect(renderTable(spareColumns, [{ name: 'a', size: '' }], 80)).toBe('NAME\na');
   });
 
@@ -52,20 +52,20 @@ describe('tables', () => {
     );
   });
 
-  test('without enough room, the last column is wrapped', () => {
+  test('the last column is wrapped if the table is too wide', () => {
     const why = 'one two three four five six seven eight';
     expect(renderTable(spareColumns, [{ name: 'abc', size: '1 B', why }], 46)).toBe(
       ['NAME  SIZE  AGAIN  WHY', 'abc    1 B  1 B    one two three four five six', '                   seven eight'].join('\n'),
     );
   });
 
-  test('then spare columns are left out, with a remark', () => {
+  test('spare columns are dropped with a note if wrapping is not enough', () => {
     const text = renderTable(spareColumns, [{ name: 'a name of twenty-four ch', size: '1 B', why: 'x'.repeat(30) }], 60);
     expect(text.split('\n')).toEqual([
       'NAME                      AGAIN  WHY',
       `a name of twenty-four ch  1 B    ${'x'.repeat(27)}`,
       `                                 xxx`,
-      '(no room for: SIZE; use --json or a wider terminal)',
+      '(hidden columns: SIZE; use --json or a wider terminal)',
     ]);
   });
 
@@ -76,7 +76,7 @@ describe('tables', () => {
     expect(text).toMatch(/^NAME {2}a very/);
   });
 
-  test('lists also have the spare columns', () => {
+  test('lists include the spare columns', () => {
     const text = renderTable(spareColumns, [{ name: 'n'.repeat(50), size: '7 B', why: 'because' }], 40);
     expect(text).toMatch(/SIZE {3}7 B/);
     expect(text).toMatch(/AGAIN {2}7 B/);
@@ -87,7 +87,7 @@ describe('tables', () => {
     expect(text.match(/x/g)).toHaveLength(70);
   });
 
-  test('characters of two code units stay whole', () => {
+  test('surrogate pairs are not split', () => {
     const text = renderTable(columns, [{ name: '😀'.repeat(50), size: '1' }], 40);
     expect([...text.replaceAll(/[^😀]/gu, '')]).toHaveLength(50);
   });

@@ -1,4 +1,4 @@
-/** Tables for people. Other programs use `--json`. */
+/** Human-readable tables. Scripts use `--json`. */
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
 import type { Output } from './terminal.ts';
 import { printable, type Text, widthOf, wrap } from './text.ts';
@@ -10,13 +10,13 @@ export interface Column<Row> {
   readonly title: string;
   /** The name of a field of the row, or a function. */
   readonly value: { [Name in keyof Row]-?: Row[Name] extends Cell ? Name : never }[keyof Row] | ((row: Row) => Cell);
-  /** Aligns to the right. Bytes and durations (milliseconds) also get a unit. */
+  /** Right-aligns the column. Bytes and durations (milliseconds) also get a unit. */
   readonly type?: 'number' | 'bytes' | 'duration';
-  /** Long text continues on the next line. Only for the last column. */
+  /** Wraps long text onto the next line. Only the last column may wrap. */
   readonly wrap?: boolean;
-  /** Without enough room, the highest number is left out first. Others always stay. */
+  /** If the table is too wide, the column with the highest number is dropped first. Columns without a number always stay. */
   readonly spare?: number;
-  /** The least width. Parts of a stream need it, or their columns would not line up. */
+  /** The minimum width. A streamed table needs it to keep the columns of its batches aligned. */
   readonly width?: number;
 }
 
@@ -36,10 +36,9 @@ export function table<Row>(columns: readonly Column<Row>[], rows: readonly Row[]
 }
 
 /**
- * If the columns do not fit, the last one is wrapped. Then spare columns are left out, with a
- * remark. In a very narrow terminal, each row becomes a list of names and values. Columns without
- * any value are always left out.
- * @param part `next`: earlier rows were printed before, so there are no titles and no remark
+ * If the columns do not fit, the last one is wrapped. If that is not enough, spare columns are dropped, with a note. In
+ * a very narrow terminal, each row becomes a list of names and values. Columns without any value are always omitted.
+ * @param part `next` if earlier rows were already printed, which omits the header and the note
  */
 export function renderTable<Row>(
   columns: readonly Column<Row>[],
@@ -61,7 +60,7 @@ export function renderTable<Row>(
   }
 }
 
-/** Empty for a column without any value. */
+/** Returns an empty list for a column without any value. */
 function renderColumn<Row>(column: Column<Row>, rows: readonly Row[]): Rendered[] {
   const { title, value, type, width } = column;
   const values = rows.map((row) => (typeof value === 'function' ? value(row) : (row[value] as Cell)));
@@ -73,12 +72,12 @@ function renderColumn<Row>(column: Column<Row>, rows: readonly Row[]): Rendered[
 function cellText<Row>({ type, wrap }: Column<Row>, value: Cell): string {
   if (value === undefined || value === null) return wrap === true ? '' : '-';
   if (type === 'bytes') return formatBytes(Number(value));
-  // Nothing takes no time at all.
+  // A duration is never shown as zero.
   if (type === 'duration') return formatDurationShort(Math.max(1, Number(value)));
   return printable(String(value));
 }
 
-/** The width of each column, or undefined if the columns do not fit. */
+/** Returns the width of each column, or undefined if the columns do not fit. */
 function fit(columns: readonly Rendered[], width: number): number[] | undefined {
   const widths = columns.map((column) => column.width);
   const total = widths.reduce((sum, cell) => sum + cell + GAP.length, -GAP.length);
@@ -106,10 +105,10 @@ function renderLines(columns: readonly Rendered[], widths: readonly number[], ro
   return [line(columns.map(({ title }) => title)), ...body.flat()];
 }
 
-/** Otherwise a reader could take a missing column for a missing fact. */
+/** Names the dropped columns, so that a reader does not mistake them for missing data. */
 function remark(all: readonly Rendered[], shown: readonly Rendered[], width: number): string[] {
   const hidden = all.filter((column) => !shown.includes(column)).map(({ title }) => title);
-  return hidden.length === 0 ? [] : wrap(`(no room for: ${hidden.join(', ')}; use --json or a wider terminal)`, width);
+  return hidden.length === 0 ? [] : wrap(`(hidden columns: ${hidden.join(', ')}; use --json or a wider terminal)`, width);
 }
 
 function renderLists(columns: readonly Rendered[], rows: number, width: number): string {
@@ -124,10 +123,10 @@ function renderLists(columns: readonly Rendered[], rows: number, width: number):
   return lists.join('\n\n');
 }
 
-/** Rows in one part: enough to find good widths, and few enough to show the first ones soon. */
+/** A batch has enough rows to find good widths, and few enough to show the first rows quickly. */
 const ROWS = 200;
 
-/** For tables that do not fit into memory: prints the rows while they arrive. */
+/** Streams a table that does not fit in memory, printing the rows as they arrive. */
 export async function printTable<Row>(columns: readonly Column<Row>[], rows: AsyncIterable<Row>, output: Output): Promise<void> {
   let part: 'whole' | 'next' = 'whole';
   let pending: Row[] = [];

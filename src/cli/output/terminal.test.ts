@@ -20,7 +20,7 @@ describe('standard output and standard error', () => {
     expect(outputs({}, file).output.width).toBe(Infinity);
   });
 
-  test('a terminal that reports 0 columns gets the usual width', () => {
+  test('a terminal that reports 0 columns gets the default width', () => {
     expect(outputs({}, { isTTY: true, columns: 0 }).output.width).toBe(80);
   });
 
@@ -49,7 +49,7 @@ describe('standard output and standard error', () => {
   });
 });
 
-/** A stream whose every write fails. */
+/** Returns a stream on which every write fails. */
 function failing(code: string): Writable {
   return new Writable({ write: (_chunk, _encoding, done) => done(Object.assign(new Error(code), { code })), autoDestroy: false });
 }
@@ -63,23 +63,23 @@ async function written(stdout: Writable, stderr: Writable): Promise<number[]> {
   return exits;
 }
 
-// In this order: the last test changes the whole process, as the product does.
+// The order matters: the last test changes process-wide state, as the product does.
 describe('a closed pipe', () => {
-  test('ends a command without a message, with the exit code of SIGPIPE', async () => {
+  test('terminates a command silently, with the exit code of SIGPIPE', async () => {
     expect(await written(failing('EPIPE'), new PassThrough())).toEqual([141]);
   });
 
-  test('on stderr does not end the command', async () => {
+  test('on stderr does not terminate the command', async () => {
     expect(await written(new PassThrough(), failing('EPIPE'))).toEqual([]);
   });
 
-  test('is not a full disk, which ends the command with a message', async () => {
+  test('differs from a full disk, which terminates the command with a message', async () => {
     const stderr = new PassThrough();
     expect(await written(failing('ENOSPC'), stderr)).toEqual([1]);
     expect(String(stderr.read())).toContain('error: standard output: ENOSPC');
   });
 
-  test('does not end a command that changes something', async () => {
+  test('does not terminate a command that makes changes', async () => {
     keepWorkingWithoutReader();
     expect(await written(failing('EPIPE'), failing('EPIPE'))).toEqual([]);
     expect(await written(failing('ENOSPC'), new PassThrough())).toEqual([]);

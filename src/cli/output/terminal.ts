@@ -1,33 +1,33 @@
-/** Standard output and standard error. */
+/** Writes to standard output and standard error. */
 import { styleText } from 'node:util';
 import { printable } from './text.ts';
 
-/** Tests use their own. */
+/** Tests substitute their own implementation. */
 export interface Output {
   /** Prints a result to standard output. */
   out(text: string): void;
   /**
-   * Prints a part of a long result, without a line break. Resolves when there is room for the next
-   * part, so that a slow reader does not fill the memory.
+   * Prints a chunk of a long result, without a line break. Resolves when the next chunk can be written, so that a slow
+   * reader applies backpressure.
    */
   write(piece: string | Buffer): Promise<void>;
   /** Prints progress, warnings and errors to standard error. */
   err(text: string): void;
   /** Replaces the last line of a live standard error. */
   rewrite(text: string): void;
-  /** Standard output is a terminal, which must not get binary data. */
+  /** True if standard output is a terminal, which must not receive binary data. */
   readonly terminal: boolean;
-  /** Columns of standard output; Infinity if it is no terminal. */
+  /** The width of standard output in columns, or Infinity if it is not a terminal. */
   readonly width: number;
-  /** Columns of standard error. */
+  /** The width of standard error in columns. */
   readonly errWidth: number;
-  /** Standard error is a terminal whose last line can be replaced. */
+  /** True if standard error is a terminal whose last line can be replaced. */
   readonly live: boolean;
-  /** For standard error. */
+  /** Colors text for standard error. */
   style(name: 'red' | 'yellow', text: string): string;
 }
 
-/** For terminals that do not report their width: a serial console, or `docker run -t`. */
+/** The fallback for terminals that do not report their width, such as a serial console or `docker run -t`. */
 const USUAL_WIDTH = 80;
 
 /** `COLUMNS` also sets the width for a pipe into a pager. */
@@ -56,17 +56,17 @@ export function terminalOutput(
   };
 }
 
-/** A remark that does not belong to the result. */
+/** Prints a note that is not part of the result. */
 export function printNote(output: Output, sentence: string, label: 'note' | 'warning' = 'note'): void {
   output.err(`${output.style('yellow', `${label}:`)} ${printable(sentence)}`);
 }
 
-/** What a shell reports for a program that SIGPIPE ended: 128 + 13. */
+/** The exit code that a shell reports for a process killed by SIGPIPE: 128 + 13. */
 const SIGPIPE_EXIT = 141;
 
 /**
- * Node ignores SIGPIPE. Without this function, `etcd-warden list | head -1` would end with a stack
- * trace. Other failures, such as a full disk behind a redirection, end the command with a message.
+ * Node ignores SIGPIPE. Without this function, `etcd-warden list | head -1` would crash with a stack trace. Other write
+ * failures, such as a full disk behind a redirection, terminate the command with a message.
  */
 export function endQuietlyOnClosedPipe(
   exit: (code: number) => void = (code) => process.exit(code),
@@ -82,7 +82,7 @@ export function endQuietlyOnClosedPipe(
 
 let keepWorking = false;
 
-/** A command that changes something must not end because the reader of its report has gone. */
+/** A command that makes changes must not exit because its output pipe was closed. */
 export function keepWorkingWithoutReader(): void {
   keepWorking = true;
 }

@@ -1,4 +1,4 @@
-/** Text for people. Line breaks depend on the terminal, so they are made when it is printed. */
+/** Human-readable text. Line breaks depend on the terminal width, so they are added at print time. */
 import { stripVTControlCharacters } from 'node:util';
 
 /**
@@ -7,7 +7,7 @@ import { stripVTControlCharacters } from 'node:util';
  */
 export type Text = string | undefined | false | ((width: number, edit: Edit) => string) | readonly Text[];
 
-/** Changes a paragraph before it gets its line breaks. */
+/** Transforms a paragraph before it is wrapped. */
 export type Edit = (paragraph: string) => string;
 
 export function render(text: Text, width: number, edit: Edit = (paragraph) => paragraph): string {
@@ -20,7 +20,7 @@ function piecesOf(text: Text, width: number, edit: Edit): string[] {
   return typeof text === 'function' ? [text(width, edit)] : text.flatMap((part) => piecesOf(part, width, edit));
 }
 
-/** Commands and documents: their lines are never wrapped, so that they can be copied. */
+/** Marks text such as commands and documents that is never wrapped, so that it can be copied. */
 export function verbatim(text: string): Text {
   return () => text.split('\n').map(printable).join('\n');
 }
@@ -29,7 +29,7 @@ export function indented(text: Text, spaces: number): Text {
   return (width, edit) => render(text, width - spaces, edit).replaceAll(/^(?=.)/gm, ' '.repeat(spaces));
 }
 
-/** Names with their values, in two columns. Leaves out unknown values. */
+/** Formats names and values in two columns. Undefined values are omitted. */
 export function fields(rows: readonly (readonly [name: string, value: Text])[]): Text {
   const known = rows.filter(([, value]) => value !== undefined);
   const column = Math.max(...known.map(([name]) => name.length)) + 2;
@@ -40,28 +40,28 @@ export function fields(rows: readonly (readonly [name: string, value: Text])[]):
   );
 }
 
-/** A line such as `warning: the clock was wrong` for each sentence. */
+/** Formats each sentence as a line such as `warning: the clock was wrong`. */
 export function labelled(label: 'note' | 'warning', sentences: readonly string[]): Text {
   return sentences.map((sentence) => `${label}: ${sentence}`);
 }
 
-/** `1 key`, `3 keys` */
+/** Returns `1 key` or `3 keys`. */
 export function count(number: number, noun: string): string {
   return `${number} ${noun}${number === 1 ? '' : 's'}`;
 }
 
-/** `once`, `3 times` */
+/** Returns `once` or `3 times`. */
 export function times(number: number): string {
   return number === 1 ? 'once' : `${number} times`;
 }
 
-/** Control characters in a name or a label could change the terminal or break a table. */
+/** Escapes control characters, which could manipulate the terminal or break a table. */
 export function printable(text: string): string {
   // eslint-disable-next-line no-control-regex
   return text.replaceAll(/[\u0000-\u001f\u007f-\u009f]/g, (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`);
 }
 
-/** Breaks lines at spaces where possible. Characters stay whole. */
+/** Breaks lines at spaces where possible, and never splits a character. */
 export function wrap(text: string, room: number): string[] {
   const lines: string[] = [];
   let rest = [...text];
@@ -74,13 +74,13 @@ export function wrap(text: string, room: number): string[] {
   return [...lines, rest.join('')];
 }
 
-/** The beginning of a text that fits into a line. */
+/** Truncates a text to fit on one line. */
 export function cutTo(text: string, room: number): string {
   const characters = [...text];
   return characters.slice(0, fittingIn(characters, room)).join('');
 }
 
-/** Columns that a text takes in a terminal, without its escape sequences. */
+/** Returns the width of a text in terminal columns, ignoring escape sequences. */
 export function widthOf(text: string): number {
   return [...stripVTControlCharacters(text)].reduce((sum, character) => sum + columnsOf(character), 0);
 }
@@ -93,10 +93,10 @@ function fittingIn(characters: readonly string[], room: number): number {
   return beyond === -1 ? characters.length : beyond;
 }
 
-/** Letters of Chinese, Japanese and Korean, and pictures. */
+/** Chinese, Japanese and Korean characters, and emoji. */
 const WIDE =
   /[\u1100-\u115f\u2e80-\u303e\u3041-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff01-\uff60\uffe0-\uffe6\u{20000}-\u{3fffd}\p{Emoji_Presentation}]/u;
-/** They belong to the letter before them. */
+/** Combining marks and format characters have no width of their own. */
 const MARKS = /[\p{Mn}\p{Me}\p{Cf}]/u;
 
 function columnsOf(character: string): number {

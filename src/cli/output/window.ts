@@ -1,4 +1,4 @@
-/** The window of recovery, as text. */
+/** Formats the point-in-time recovery window. */
 import type { StoredChanges } from '../../changes/stored.ts';
 import type { RecoveryGap, RecoveryWindow, Moment } from '../../changes/window.ts';
 import type { Text } from './text.ts';
@@ -8,19 +8,19 @@ const REASONS: Readonly<Record<RecoveryGap['reason'], string>> = {
   compacted: 'etcd compacted these changes before they were recorded',
 };
 
-/** Nothing without recorded changes. */
+/** Prints nothing without a change log. */
 export function windowText(window: RecoveryWindow | undefined): Text {
   return (
     window && [
-      `any moment can be restored from ${momentText(window.first)} to ${momentText(window.last)}`,
+      `point-in-time recovery is possible from ${momentText(window.first)} to ${momentText(window.last)}`,
       window.gaps.map(({ after, before, reason }) => `except between ${momentText(after)} and ${momentText(before)}: ${REASONS[reason]}`),
     ]
   );
 }
 
-/** Gaps can come from a store that does not answer. */
+/** Names unreachable stores, which can explain gaps. */
 export function changesRemarks(changes: Pick<StoredChanges, 'unreachable'> | undefined): string[] {
-  return changes?.unreachable.map(({ store, error }) => `changes on store ${store} could not be listed: ${error.message}`) ?? [];
+  return changes?.unreachable.map(({ store, error }) => `the change log on store ${store} could not be listed: ${error.message}`) ?? [];
 }
 
 function momentText({ timeMs, revision }: Moment): string {

@@ -14,10 +14,10 @@ const LONGEST_MS = 15_000;
 
 export const verb: Verb = {
   description:
-    'After a cluster was rebuilt or restored by another tool, its backups begin a new generation. The daemon then reports a problem and removes no older backups.\nThis command accepts the running cluster, the newest generation, and backups that may belong to another cluster than those before them. The newest verified backup of each earlier generation stays until `release`.\n`etcd-warden restore` accepts its clusters itself.',
+    'After another tool has rebuilt or restored a cluster, its backups start a new generation. The daemon then reports a problem and stops pruning older backups.\nThis command accepts the running cluster, the newest generation, and backups that may belong to a different cluster than the backups before them. The newest verified backup of each earlier generation is kept until you run `release`.\nClusters restored with `etcd-warden restore` are accepted automatically.',
   exitCodes: FACT_EXIT_CODES,
   examples: [['etcd-warden accept-cluster --cluster prod --reason "restored on 22 November"', 'the stores record the reason']],
-  options: [['--reason <text>', 'why this cluster is right']],
+  options: [['--reason <text>', 'why this is the correct cluster']],
   shows: ETCD_FLAGS,
   uses: ['stores'],
   changes: true,
@@ -26,7 +26,9 @@ export const verb: Verb = {
       const { backups, generations, seams } = catalog;
       const newest = currentGeneration(generations);
       if (newest === undefined)
-        throw new WardenError('nothing-found', `there is no backup of ${cluster}`, { hint: 'the first backup needs no acceptance' });
+        throw new WardenError('nothing-found', `there is no backup of ${cluster}`, {
+          hint: 'the first backup does not need to be accepted',
+        });
       const { lineage, clusterId, firstId, accepted } = newest;
       const json = { cluster, lineage, clusterId, accepted: true };
       const doubted = seams.filter((seam) => !seam.accepted).map(({ id }) => id);
@@ -35,20 +37,20 @@ export const verb: Verb = {
       const isDone = accepted && doubted.length === 0;
       const isAsked = isDone || invocation.loaded.origins[`clusters.${settings?.name}.endpoints`]?.kind !== 'default';
       const running = isAsked && settings !== undefined ? await runningCluster(invocation, settings, catalog) : undefined;
-      // An unaccepted generation can also be that of another cluster, whose backups were copied here.
+      // An unaccepted generation can also belong to a different cluster whose backups were copied here.
       const isElsewhere = running !== undefined && !(running instanceof Error) && running.clusterId !== clusterId;
       if (isDone || isElsewhere) {
         if (running instanceof Error)
           return {
             json: { ...json, stores: [] },
             text: [
-              `${name} is accepted already`,
-              `the running cluster could not be asked whether it is another one: ${running.message}`,
-              'if `etcd-warden backup` refuses it, add --accept-cluster there',
+              `${name} is already accepted`,
+              `could not check whether the running cluster is a different one: ${running.message}`,
+              'if `etcd-warden backup` refuses the cluster, add --accept-cluster to that command',
             ],
           };
-        if (running === undefined) return { json: { ...json, stores: [] }, text: `${name} is accepted already` };
-        // As a restore does: the generation gets its name only with its first backup.
+        if (running === undefined) return { json: { ...json, stores: [] }, text: `${name} is already accepted` };
+        // As after a restore, the generation gets its lineage only with its first backup.
         const fact = {
           kind: 'restore',
           lineage: IMPORTED_LINEAGE,
@@ -57,7 +59,7 @@ export const verb: Verb = {
         } as const;
         return factAnswer(
           { ...json, accepted, next: running },
-          `the running cluster ${running.clusterId} is accepted (${running.reason}): its next backup begins a new generation`,
+          `the running cluster ${running.clusterId} is accepted (${running.reason}): its next backup starts a new generation`,
           await writeAcceptance(stores, cluster, fact, signedFactContext(invocation, cluster)),
         );
       }
@@ -67,14 +69,14 @@ export const verb: Verb = {
       return factAnswer(
         json,
         accepted
-          ? `${doubted.join(', ')}: accepted as the same cluster as before; older backups are no longer kept because of this doubt`
-          : `${name} is accepted; the newest verified backup of each earlier generation stays until you release it`,
+          ? `${doubted.join(', ')}: accepted as the same cluster as before; older backups are no longer kept as a precaution`
+          : `${name} is accepted; the newest verified backup of each earlier generation is kept until you release it`,
         await writeAcceptance(stores, cluster, fact, signedFactContext(invocation, cluster)),
       );
     }),
 };
 
-/** @returns the history that its next backup will begin, if that is not accepted; an error if no member answers */
+/** @returns the new history that the cluster's next backup will start, if it is not accepted; an error if no member responds */
 async function runningCluster({ context }: Invocation, settings: ClusterConfig, catalog: Catalog): Promise<NewHistory | undefined | Error> {
   const { newHistoryOf } = await import('../../backup/running-cluster.ts');
   const { accessOf } = await import('../../etcd/access.ts');

@@ -4,10 +4,10 @@ import type { Verb } from '../verb.ts';
 
 export const verb: Verb = {
   description:
-    'The state folder records which backups a local store held. If they are gone, the disk is probably not mounted: backups to this store then fail with `store-missing`, instead of filling the disk below the mount point.\nUse this command only if the store is meant to be empty, for example on a new disk. It deletes nothing. If the folder has backups, it only ends the warning about others below the mount point.\nSTORE is a name from the configuration, or a path. The state folder must be that of the daemon: the error message shows the whole command.',
+    "The state directory records which backups a local store contained. If they disappear, the disk is probably not mounted. Backups to this store then fail with `store-missing` instead of filling the disk under the mount point.\nUse this command only if the store is meant to be empty, for example on a new disk. It deletes nothing. If the directory contains backups, the command only clears the warning about other backups under the mount point.\nSTORE is a store name from the configuration, or a path. The command must use the daemon's state directory: the error message shows the full command.",
   examples: [
     ['etcd-warden accept-store /var/backups/etcd', 'after the disk was replaced'],
-    ['etcd-warden accept-store local --config /etc/etcd-warden/config.yaml', 'a store of the configuration'],
+    ['etcd-warden accept-store local --config /etc/etcd-warden/config.yaml', 'a configured store'],
   ],
   shows: ['state-dir'],
   changes: true,
@@ -22,14 +22,14 @@ export const verb: Verb = {
     ]);
     const before = await acceptStore(path, storeMemory(config.stateDir, path));
     if (before === undefined)
-      throw new WardenError('nothing-found', `the state folder ${config.stateDir} has no record of ${path}`, {
+      throw new WardenError('nothing-found', `the state directory ${config.stateDir} has no record of ${path}`, {
         hint: 'backups to this store already work for this user; if another user takes them, add its --state-dir',
       });
     const { manifests } = before;
-    const held = manifests.some(isManifest) ? `${manifests.length} earlier backups are` : 'what it held is';
+    const held = manifests.some(isManifest) ? `${manifests.length} earlier backups are` : 'its earlier contents are';
     return {
       json: { path, forgotten: manifests },
-      text: `${path} may be empty; ${held} no longer expected`,
+      text: `${path} is now allowed to be empty; ${held} no longer expected`,
     };
   },
 };

@@ -21,7 +21,7 @@ describe('the exit code of a backup', () => {
     expect(exitCodeOf({ outcome }, undefined)).toBe(code);
   });
 
-  test('a suspect backup means 13, even if it is partial', () => {
+  test('is 13 for a suspect backup, even if it is partial', () => {
     expect(exitCodeOf({ outcome: 'partial', suspect: 'CORRUPT' }, undefined)).toBe(13);
   });
 

@@ -17,28 +17,28 @@ import { pruneText } from './prune.ts';
 
 export const verb: Verb = {
   description:
-    'Saves a snapshot of etcd on every store. All data is checked, and its hash is compared with that of a member. This member applies no writes while it computes the hash; --no-proof skips the comparison.\nWhile another process takes a backup, the command waits. It then takes its own, unless that one has all data from before the command.\nWithout --prune, old backups stay.',
+    'Takes an etcd snapshot and saves it to every store. All data is verified, and its hash is compared with the hash of a member (the proof). Computing the hash blocks writes on that member; --no-proof skips the comparison.\nIf another process is taking a backup, the command waits. It then takes its own backup, unless the other backup already has all data written before the command started.\nOld backups are kept unless you add --prune.',
   exitCodes: {
     0: 'the backup is on every store',
-    3: 'some stores lack the backup, or --prune did not remove everything',
-    11: 'another process still works on the members after ten minutes',
-    13: 'the backup was stored, but it is suspect: damaged, or different from the members',
-    14: 'refused, because the endpoints belong to another cluster than the earlier backups',
+    3: 'some stores lack the backup, or --prune could not remove every expired backup',
+    11: 'another process is still working on the members after ten minutes',
+    13: "the backup was stored, but is suspect: it is damaged or differs from the members' data",
+    14: 'refused: the endpoints belong to a different cluster than the earlier backups',
   },
   examples: [
     [
       'etcd-warden backup --endpoints https://10.0.0.1:2379 --to /var/backups/etcd',
-      'without a configuration file; ETCDCTL_* variables work too',
+      'without a configuration file; ETCDCTL_* environment variables work too',
     ],
-    ['etcd-warden backup --to s3://bucket/prefix --label before-upgrade', 'to S3, with the usual credentials of AWS tools'],
+    ['etcd-warden backup --to s3://bucket/prefix --label before-upgrade', 'to S3, with the standard AWS credentials'],
     ['etcd-warden backup --cluster prod --prune', 'with a configuration file; then remove old backups'],
   ],
   options: [
     ['--label <text>', 'text to store with the backup'],
-    ['--prune', 'then remove backups that no retention rule keeps'],
-    ['--accept-cluster', 'continue although this is another cluster than before, or a restored one'],
-    ['--metrics-file <path>', 'write metrics to this file for the textfile collector of node_exporter; the name must end in .prom'],
-    ['--termination-message <path>', 'write to this file why the backup failed; Kubernetes shows the text of /dev/termination-log'],
+    ['--prune', 'after the backup, remove backups that no retention rule keeps'],
+    ['--accept-cluster', 'continue even if the cluster was replaced or restored since the last backup'],
+    ['--metrics-file <path>', "write metrics to this file for node_exporter's textfile collector; the name must end in .prom"],
+    ['--termination-message <path>', 'write the reason for a failure to this file; Kubernetes shows the contents of /dev/termination-log'],
   ],
   shows: [
     ...ETCD_FLAGS,
@@ -58,7 +58,7 @@ export const verb: Verb = {
     const cluster = clusterOf(loaded.config, chosenCluster(loaded));
     requireStore(cluster);
     const metricsFile = textOption(invocation, 'metricsFile');
-    // Metrics and heartbeat only report the backup: if they fail, the backup still counts.
+    // Metrics and the heartbeat only report on the backup, so their failure does not fail the backup.
     const writeMetrics = async (outcome: BackupResult | Error, maxAgeMs?: number): Promise<void> => {
       if (metricsFile === undefined) return;
       const { writeBackupMetrics } = await import('../backup-metrics.ts');
@@ -115,9 +115,9 @@ async function takeBackup(cluster: string, invocation: Invocation): Promise<Back
     context,
   );
   const { result } = taken;
-  // Another process indexes its backup itself.
+  // If another process took the backup, that process also indexes it.
   if (result.outcome === 'skipped' || result.suspect !== undefined || result.takenBy !== undefined) return taken;
-  // In another process, as in the daemon: together, backup and index would need too much memory.
+  // The index is built in a child process, as in the daemon: backup and index together would need too much memory.
   const { indexedApart } = await import('../../backup/key-index.ts');
   if (indexedApart(result, clusterOf(config, cluster), config)) {
     const [{ runInChild }, { packConfig }] = await Promise.all([import('../../daemon/child.ts'), import('../../config/pack.ts')]);
@@ -136,7 +136,7 @@ export function exitCodeOf(result: Pick<BackupResult, 'outcome' | 'suspect'>, pr
   return result.outcome === 'partial' || unpruned === true ? 3 : 0;
 }
 
-/** @param unmade stores whose folder did not exist: their address may be misspelt */
+/** @param unmade stores whose directory did not exist, which may indicate a mistyped path */
 function takenAnswer(
   result: BackupResult,
   prune: PruneResult | Error | undefined,
@@ -157,7 +157,7 @@ function takenAnswer(
 function backupText(result: BackupResult, unmade: readonly string[]): Text {
   const { id, cluster, outcome, revision, member, role, plainBytes, storedBytes, durationMs, newGeneration, suspect, kubernetes, takenBy } =
     result;
-  // Missing ones are warnings.
+  // Missing keys are reported as warnings.
   const keys = kubernetes?.keys?.filter(({ fault }) => fault === undefined) ?? [];
   return [
     `backup ${id} of ${cluster}: ${outcome === 'partial' ? 'PARTIAL, not on every store' : outcome}`,
@@ -166,17 +166,18 @@ function backupText(result: BackupResult, unmade: readonly string[]): Text {
         `revision ${revision} from ${member} (${role}), ${formatBytes(plainBytes)} stored as ${formatBytes(storedBytes)} in ${formatDurationShort(durationMs)}`,
         proofText(result),
         result.stores.map(({ store, outcome: stored, error }) => [
-          `${store}: ${stored === 'stored' ? `stored and confirmed${unmade.includes(store) ? ' in a new folder' : ''}` : `FAILED: ${error?.message}`}`,
+          `${store}: ${stored === 'stored' ? `stored and confirmed${unmade.includes(store) ? ' in a new directory' : ''}` : `FAILED: ${error?.message}`}`,
           error?.hint !== undefined && `  ${hintLine(error.hint)}`,
         ]),
-        result.files !== undefined && `${result.files.count} files and folders of this machine stored beside it`,
-        keys.length > 0 && `keys of the API server: ${needsInWords({ ...kubernetes, keys }).join('; ')}`,
-        // The line about the proof already says why there is none.
+        result.files !== undefined && `${result.files.count} files and directories from this host stored with the backup`,
+        keys.length > 0 && `API server keys: ${needsInWords({ ...kubernetes, keys }).join('; ')}`,
+        // The proof line already explains why there is no proof.
         result.warnings.filter(({ code }) => code !== 'unproved').map(({ message }) => `warning: ${message}`),
-        takenBy !== undefined && `taken by ${takenBy}, while this command waited; it has all data from before the command`,
-        newGeneration !== undefined && `a new generation begins: ${newGeneration.reason}`,
+        takenBy !== undefined && `taken by ${takenBy} while this command waited; it has all data written before the command started`,
+        newGeneration !== undefined && `a new generation starts: ${newGeneration.reason}`,
         suspect !== undefined && `SUSPECT: ${suspect}`,
-        outcome === 'partial' && 'the daemon copies it to the other stores later; without a daemon: `etcd-warden copy --missing`',
+        outcome === 'partial' &&
+          'the daemon copies the backup to the other stores later; without a daemon, run `etcd-warden copy --missing`',
       ],
       2,
     ),
@@ -185,7 +186,7 @@ function backupText(result: BackupResult, unmade: readonly string[]): Text {
 
 function proofText({ proof, unproved, keyCount, stall }: BackupResult): string {
   const keys = keyCount === undefined ? '' : `${keyCount} keys, `;
-  if (proof === undefined) return `${keys}NOT PROVED: ${unproved?.reason ?? 'no member was asked'}`;
+  if (proof === undefined) return `${keys}NOT PROVED: ${unproved?.reason ?? 'no member was queried'}`;
   const took = stall?.longestMs === undefined ? '' : `, in ${formatDurationShort(Math.max(1, stall.longestMs))}`;
   return `${keys}proved equal to ${proof.members.length === 1 ? 'member' : 'members'} ${proof.members.join(', ')}${took}`;
 }

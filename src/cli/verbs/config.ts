@@ -6,12 +6,12 @@ import type { Answer, Invocation, Verb } from '../verb.ts';
 
 export const verb: Verb = {
   description:
-    'check: lists all errors of the configuration.\nprint: prints every value and where it comes from. Secrets are masked.\ndocs: prints the reference of all options, flags and variables.',
-  exitCodes: { 1: 'with --connect: a store does not work', 2: 'the configuration has errors' },
+    'check: validates the configuration and lists all errors.\nprint: prints every effective value and its source. Secrets are masked.\ndocs: prints the reference of all options, flags and environment variables.',
+  exitCodes: { 1: 'with --connect: a store failed the test', 2: 'the configuration has errors' },
   examples: [
     ['etcd-warden config check --config ./config.yaml', 'before a restart'],
     ['etcd-warden config check --connect', 'also test each store'],
-    ['etcd-warden config print', 'find out why a value applies'],
+    ['etcd-warden config print', 'find out where a value comes from'],
   ],
   choices: ['check', 'print', 'docs'],
   options: [['--connect', 'with `check`: write, read, list and delete a small object on each store']],
@@ -19,7 +19,7 @@ export const verb: Verb = {
     const { arguments: args, loaded, options } = invocation;
     if (args[0] === 'check') return check(invocation);
     if (options['connect'] === true) throw usageError('--connect works only with `config check`');
-    // Errors of the configuration have ended the command before.
+    // An invalid configuration has already failed the command at this point.
     const { printConfig, printedConfig } = await import('../../config/print.ts');
     return { json: printedConfig(loaded), text: verbatim(printConfig(loaded).trimEnd()) };
   },
@@ -35,7 +35,7 @@ async function check({ loaded, context, options }: Invocation): Promise<Answer> 
   const { nextRuns, nextRunsText } = await import('../output/next-runs.ts');
   const { file, ...config } = loaded.config;
   const [clusters, stores] = [Object.keys(config.clusters), Object.keys(config.stores)];
-  const watched = config.watched === undefined ? [] : [clusters.length === 0 ? 'those in the stores' : 'all others in the stores'];
+  const watched = config.watched === undefined ? [] : [clusters.length === 0 ? 'all in the stores' : 'all others in the stores'];
   const schedules = Object.values(config.clusters).flatMap((cluster) => {
     const runs = nextRuns(cluster, context.now());
     return runs === undefined ? [] : [{ cluster: cluster.name, ...runs }];
@@ -44,7 +44,7 @@ async function check({ loaded, context, options }: Invocation): Promise<Answer> 
   if (options['connect'] === true) {
     const [{ withStores }, { tryStores }] = await Promise.all([import('../../store/stores.ts'), import('../../store/try-stores.ts')]);
     tried = await withStores(loaded.config, stores, context.logger, (open) =>
-      // To watch backups, it is enough to read them.
+      // Watching backups needs only read access.
       tryStores(open, context, clusters.length === 0 ? ['list'] : undefined),
     );
   }
@@ -55,7 +55,7 @@ async function check({ loaded, context, options }: Invocation): Promise<Answer> 
       `${file ?? 'without a configuration file'}: no errors; clusters: ${[...clusters, ...watched].join(', ')}; stores: ${stores.join(', ') || 'none'}`,
       schedules.map((runs) => `${runs.cluster}: ${nextRunsText(runs)}`),
       tried?.map(triedText),
-      tried && 'etcd was not asked; `etcd-warden status` does that',
+      tried && 'etcd was not contacted; use `etcd-warden status` to check it',
     ],
   };
 }
@@ -63,7 +63,7 @@ async function check({ loaded, context, options }: Invocation): Promise<Answer> 
 function triedText({ store, location, done, error, remarks }: TriedStore): Text {
   return [
     error === undefined
-      ? `${store} (${location}): works; ${done.includes('write') ? 'a small object was written, read, listed and deleted' : 'it was listed'}`
+      ? `${store} (${location}): OK; ${done.includes('write') ? 'a small object was written, read, listed and deleted' : 'listing succeeded'}`
       : `${store} (${location}): FAILED${done.length === 0 ? '' : ` after ${done.join(', ')}`}: ${error.message}`,
     error?.hint !== undefined && hintLine(error.hint),
     remarks.map(({ message }) => `warning: ${message}`),

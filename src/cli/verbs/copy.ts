@@ -13,8 +13,8 @@ import type { Verb } from '../verb.ts';
 
 export const verb: Verb = {
   description:
-    'Copies one backup, or with --missing all that a store lacks. The checksum is compared on the way.\nWithout --to, each configured store gets only the backups that are meant for it and that the retention rules would keep there.',
-  exitCodes: { 3: 'some backups could not be copied', 13: 'no copy is undamaged' },
+    'Copies one backup, or with --missing all backups that a store lacks. The checksum is verified during the copy.\nWithout --to, each configured store receives only the backups that are intended for it and that the retention rules would keep there.',
+  exitCodes: { 3: 'some backups could not be copied', 13: 'no intact copy exists' },
   examples: [
     ['etcd-warden copy --missing --to s3', 'every backup that the store named s3 lacks'],
     ['etcd-warden copy latest --from /var/backups/etcd --to s3://bucket/prefix', 'without a configuration file'],
@@ -27,7 +27,7 @@ export const verb: Verb = {
     const [id] = args;
     if ((id === undefined) === (options['missing'] !== true))
       throw usageError(
-        'give the id of a backup, or --missing',
+        'specify either a backup ID or --missing',
         'for example: etcd-warden copy latest --to s3, or: etcd-warden copy --missing --to s3',
       );
     return withCopyStores(invocation, async (sources, destinations, named) => {
@@ -61,7 +61,7 @@ export const verb: Verb = {
   },
 };
 
-/** `latest` and times mean the backups that can be copied, and not newer ones of the destination. */
+/** `latest` and times refer to backups on the source stores, not to newer backups on the destination. */
 function onSources(catalog: Catalog, sources: readonly Store[], id: string): Catalog {
   if (catalog.backups.some((backup) => backup.id === id)) return catalog;
   const names = new Set(sources.map(({ name }) => name));
@@ -76,7 +76,7 @@ function strangerOn({ backups, generations }: Catalog, { id, manifest }: Backup,
   if (lineages.size === 0 || lineages.has(manifest.lineage) || manifest.lineage === IMPORTED_LINEAGE) return undefined;
   const later = generations.findLast(({ lineage }) => lineage === manifest.lineage || lineages.has(lineage));
   if (later?.accepted !== false) return undefined;
-  return `${store} has backups of another cluster with the same name, and ${id} is of cluster ${manifest.clusterId}. If it does not belong there, delete the copy: the newest backup is what \`restore --latest\` uses`;
+  return `${store} has backups of a different cluster with the same name, and ${id} belongs to cluster ${manifest.clusterId}. If the copy does not belong there, delete it: \`restore --latest\` uses the newest backup`;
 }
 
 const COLUMNS: readonly Column<CopyLine>[] = [

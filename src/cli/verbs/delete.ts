@@ -8,8 +8,8 @@ import type { Verb } from '../verb.ts';
 export const verb: Verb = {
   description: 'Deletes one backup. Like `prune`, this command refuses to delete held backups and the last verified backup of a store.',
   exitCodes: { 3: 'a store does not allow the deletion yet (Object Lock)', 14: 'refused: the backup is protected' },
-  examples: [['etcd-warden delete 20261122T100000123Z-k3f9qa', 'the id is in `etcd-warden list`']],
-  options: [['--store <name>', 'delete it only on this store']],
+  examples: [['etcd-warden delete 20261122T100000123Z-k3f9qa', '`etcd-warden list` shows the IDs']],
+  options: [['--store <name>', 'delete the backup only from this store']],
   uses: ['stores'],
   changes: true,
   run: async (invocation) =>
@@ -19,7 +19,7 @@ export const verb: Verb = {
       const unreachable = catalog.unreachable[0];
       if (unreachable !== undefined)
         throw new WardenError('refused', `store ${unreachable.store} could not be listed: ${unreachable.error.message}`, {
-          hint: 'nothing was deleted, because this store may hold the backup; try again when it answers',
+          hint: 'nothing was deleted, because this store may hold the backup; retry when the store responds',
         });
       const backup = findBackup(catalog, invocation.arguments[0]!);
       const holders = stores.filter(({ name }) => backup.copies.some((copy) => copy.store === name && copy.manifest === 'present'));
@@ -34,8 +34,8 @@ export const verb: Verb = {
       const changes = await changesOfCluster(all, catalog, invocation.context);
       const [unlisted] = unlistedChanges(changes);
       if (unlisted !== undefined)
-        throw new WardenError('refused', `the recorded changes on ${unlisted.store} could not be listed: ${unlisted.error.message}`, {
-          hint: 'nothing was deleted, because these changes may need the backup; try again when the store answers',
+        throw new WardenError('refused', `cannot list the change log on ${unlisted.store}: ${unlisted.error.message}`, {
+          hint: 'nothing was deleted, because the change log may need the backup; retry when the store responds',
         });
       const nowMs = now().getTime();
       const newerOn = new Map<string, string | undefined>();
@@ -45,10 +45,10 @@ export const verb: Verb = {
         const { guards, newer } = guardsAgainst({ ...retentionView(catalog, name, needed), nowMs }, backup.id);
         newerOn.set(name, newer);
         if (guards.length > 0)
-          throw new WardenError('refused', `${backup.id} stays on ${name}: ${guards.join('; ')}`, {
+          throw new WardenError('refused', `cannot delete ${backup.id} from ${name}: ${guards.join('; ')}`, {
             hint:
               catalog.generations.length > 1
-                ? '`prune` would keep it for the same reason. If it is of another cluster, first take a backup of the right one with --accept-cluster, then run `etcd-warden release` for this one'
+                ? '`prune` would keep it for the same reason. If it belongs to a different cluster, first back up the correct cluster with --accept-cluster, then run `etcd-warden release` for this backup'
                 : '`prune` would keep it for the same reason',
           });
       }
@@ -58,9 +58,9 @@ export const verb: Verb = {
       for (const store of holders) {
         const request = { cluster, id: backup.id, stores: all, newer: newerOn.get(store.name), signal };
         const { outcome, kept, reason: objection } = await removeBackup(store, request);
-        // Nothing was deleted yet, so this is a refusal as a whole.
+        // Nothing has been deleted yet, so the whole command is refused.
         if (objection !== undefined && results.length === 0)
-          throw new WardenError('refused', `${backup.id} stays on ${store.name}: ${objection}`, {
+          throw new WardenError('refused', `cannot delete ${backup.id} from ${store.name}: ${objection}`, {
             hint: '`etcd-warden list` shows the backups',
           });
         if (outcome === 'removed') gone.add(store.name);

@@ -10,12 +10,12 @@ import type { Verb } from '../verb.ts';
 
 export const verb: Verb = {
   description:
-    'For a cluster that ended for good: daemons with `watch` no longer expect new backups of it. The stores record this. If they may only be read, this machine remembers it.\nThe backups stay. If the cluster writes again, the daemons watch it again.',
+    'Marks a cluster as decommissioned, so that daemons with `watch` no longer expect new backups of it. The dismissal is recorded in the stores, or on this host if the stores are read-only.\nExisting backups are kept. If the cluster writes to the stores again, the daemons resume watching it.',
   exitCodes: FACT_EXIT_CODES,
   examples: [
-    ['etcd-warden dismiss payments --reason "moved to another region"', 'daemons notice it within 15 minutes, or when they reload'],
+    ['etcd-warden dismiss payments --reason "moved to another region"', 'takes effect within 15 minutes, or when the daemons reload'],
   ],
-  options: [['--reason <text>', 'why it ended']],
+  options: [['--reason <text>', 'why the cluster was decommissioned']],
   uses: ['stores'],
   changes: true,
   async run(invocation) {
@@ -37,12 +37,12 @@ export const verb: Verb = {
       const newest = catalog.backups.at(-1);
       const reason = textOption(invocation, 'reason');
       const json = { cluster, dismissed: true, newest: newest?.id ?? null };
-      if (dismissalOf(catalog) !== undefined) return { json: { ...json, stores: [] }, text: `${cluster} is dismissed already` };
+      if (dismissalOf(catalog) !== undefined) return { json: { ...json, stores: [] }, text: `${cluster} is already dismissed` };
       if (newest === undefined && !(await wasWatched(config.stateDir, cluster)))
         throw new WardenError('nothing-found', `there is no backup of ${cluster} in ${stores.map(({ location }) => location).join(', ')}`, {
           hint: otherClustersHint(cluster, (await listClusters(stores, context)).clusters),
         });
-      // Another store would seem to have a cluster without backups.
+      // Writing to any other store would make it appear to contain a cluster without backups.
       const its = stores.filter(
         ({ name }) => newest === undefined || catalog.backups.some(({ copies }) => copies.some(({ store }) => store === name)),
       );
@@ -56,17 +56,19 @@ export const verb: Verb = {
       } as const;
       const outcomes = await writeAcceptance(its, cluster, fact, signedFactContext(invocation, cluster));
       const here = outcomes.flatMap(({ store, onlyHere }) => (onlyHere === true ? [store] : []));
-      const text = `${cluster} is dismissed until it writes again`;
+      const text = `${cluster} is dismissed until it writes to the stores again`;
       return factAnswer(
         json,
-        here.length === 0 ? text : `${text}; ${here.join(', ')} may only be read, so only this machine knows it`,
+        here.length === 0
+          ? text
+          : `${text}; the dismissal is recorded only on this host, because access to ${here.join(', ')} is read-only`,
         outcomes,
       );
     });
   },
 };
 
-/** All backups of a watched cluster may be gone. */
+/** A watched cluster may have no backups left. */
 async function wasWatched(stateDir: string, cluster: string): Promise<boolean> {
   const { knownClustersFile } = await import('../../daemon/known-clusters.ts');
   return (await knownClustersFile(stateDir).read()).memory.includes(cluster);

@@ -8,7 +8,7 @@ import type { Verb } from '../verb.ts';
 
 export const verb: Verb = {
   description:
-    'Restores the newest verified backup of each store into a temporary etcd, and compares the answers with the backup: members, revision, hash, number of keys, and some values. Then everything is removed. The stores record the result. docs/drill.md explains requirements and safety.\nWithout a suitable etcd, only the restored files are checked. A drill refuses the disk of another etcd.',
+    'Tests a restore: restores the newest verified backup of each store into a temporary etcd, and compares its responses with the backup (members, revision, hash, key count and a sample of values). Everything is removed afterwards, and the result is recorded in the stores. docs/drill.md explains requirements and safety.\nWithout a suitable etcd binary, only the restored files are checked. A drill refuses to use a disk that another etcd uses.',
   exitCodes: {
     1: 'no drill was possible',
     3: 'some stores could not be tested',
@@ -21,9 +21,9 @@ export const verb: Verb = {
   ],
   options: [
     ['--store <name>', 'test only this store'],
-    ['--etcd <path>', 'the etcd to start (default: drill.etcd, else etcd on the PATH)'],
+    ['--etcd <path>', 'etcd binary to start (default: drill.etcd, else etcd on the PATH)'],
     ACCEPT_UNSIGNED,
-    ['--shared-disk', 'allow the disk of another etcd, although the drill slows that etcd down'],
+    ['--shared-disk', 'allow a disk that another etcd uses, even though the drill slows that etcd down'],
   ],
   shows: ['identity-file', 'signing-trusted', 'drill-folder', 'drill-sample', 'drill-timeout'],
   uses: ['stores'],
@@ -62,17 +62,17 @@ function exitCodeOf(lines: readonly DrillLine[]): number {
   return undone.every(({ code }) => code === 'key-missing') ? 12 : 1;
 }
 
-/** A drill starts no API server, so it cannot notice a missing key. */
+/** Lists the required API server keys. A drill starts no API server, so it cannot detect a missing key. */
 function needed(lines: readonly DrillLine[]): readonly string[] {
   const needs = [...new Set(lines.flatMap((line) => line.needs ?? []))];
-  return needs.length === 0 ? [] : ['', 'Keys of the API server that the data needs:', ...needs.map((need) => `- ${need}`)];
+  return needs.length === 0 ? [] : ['', 'API server keys that the data needs:', ...needs.map((need) => `- ${need}`)];
 }
 
 function advice(lines: readonly DrillLine[]): readonly string[] {
   if (lines.some(({ outcome }) => outcome === 'failed'))
     return ['', 'Do not rely on the failed backup. Test an older one with `etcd-warden drill ID`, and take a new backup.'];
   if (lines.some(({ level, outcome }) => outcome === 'ok' && level === 'offline'))
-    return ['', 'Only the restored files were checked. To start an etcd on them, name one with --etcd.'];
+    return ['', 'Only the restored files were checked. To start etcd on them, specify a binary with --etcd.'];
   return [];
 }
 

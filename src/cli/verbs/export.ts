@@ -13,30 +13,30 @@ import { settingsForFile, withCatalog } from '../selection.ts';
 import type { Answer, Invocation, Verb } from '../verb.ts';
 
 const STDOUT = '-';
-/** Other programs restore what this command saves. */
+/** Other tools restore what this command exports, so the backup must have a trusted signature. */
 const SIGNED = { signed: true };
 
 export const verb: Verb = {
   description:
-    'Saves a backup as a plain snapshot, as `etcdctl snapshot save` does. The file appears only after the whole snapshot was checked. With `-`, the snapshot goes to standard output.\nID can also be a file, such as ./snapshot.db.zst: it is decrypted and decompressed.\nID can also be the data directory of a member whose etcd is stopped: its log is applied to a copy of its database.\nWith --files, the command saves the files of `backup.files` instead, with owner and mode. Only root can set the owner. With `-`, it prints them as a tar archive.',
+    'Exports a backup as a plain snapshot file, like that of `etcdctl snapshot save`. The file appears only after the whole snapshot has been verified. With `-`, the snapshot goes to standard output.\nID can also be a file, such as ./snapshot.db.zst, which is decrypted and decompressed.\nID can also be the data directory of a stopped member: its WAL is replayed onto a copy of its database.\nWith --files, the command exports the files of `backup.files` instead, with their owner and mode. Only root can set the owner. With `-`, it prints them as a tar archive.',
   exitCodes: {
     12: 'the key for encrypted backups is missing or wrong',
-    13: 'no copy is undamaged; do not use what was written to standard output',
+    13: 'no intact copy exists; discard anything written to standard output',
   },
   examples: [
     ['etcd-warden export latest ./snapshot.db', 'for `etcdutl snapshot restore`'],
-    ['etcd-warden export latest - | ssh restore-host "cat > snapshot.db"', 'to another machine'],
-    ['etcd-warden export latest --files ./machine', 'certificates, keys and manifests, if the backup has them'],
-    ['etcd-warden export latest --files - | tar --list --verbose', 'only list them'],
-    ['etcd-warden export latest ./snapshot.db --at 2026-11-22T10:05:30', 'the data at this time, if changes are recorded'],
+    ['etcd-warden export latest - | ssh restore-host "cat > snapshot.db"', 'to another host'],
+    ['etcd-warden export latest --files ./host-files', 'certificates, keys and manifests, if the backup has them'],
+    ['etcd-warden export latest --files - | tar --list --verbose', 'only list the files'],
+    ['etcd-warden export latest ./snapshot.db --at 2026-11-22T10:05:30', 'the data at this point in time (needs the change log)'],
   ],
   options: [
-    ['--files <folder>', 'save the files that were stored with the backup into this folder'],
-    ['--keep-setuid', 'with --files, also keep the bits for setuid and setgid; only root can'],
+    ['--files <directory>', 'export the files that were stored with the backup to this directory'],
+    ['--keep-setuid', 'with --files: also keep the setuid and setgid bits (needs root)'],
     ['--force', 'replace existing files'],
     ACCEPT_UNSIGNED,
     AT,
-    ['--revision <revision>', 'save the data as of this revision'],
+    ['--revision <revision>', 'export the data as of this revision'],
     FROM_WAL_DIR,
     APPLYING_ETCD,
     ONTO_BACKUP,
@@ -48,16 +48,19 @@ export const verb: Verb = {
     const [reference = '', path = ''] = invocation.arguments;
     const folder = textOption(invocation, 'files');
     if (folder !== undefined) return saveFiles(invocation, reference, folder);
-    if (invocation.options['keepSetuid'] === true) throw usageError('--keep-setuid works with --files only');
+    if (invocation.options['keepSetuid'] === true) throw usageError('--keep-setuid works only with --files');
     if (path === '')
       throw usageError(
-        'the name of the new file is missing',
+        'the name of the output file is missing',
         `for example: ${command('etcd-warden', 'export', reference, './snapshot.db')}`,
       );
     if (path === STDOUT && json)
-      throw usageError('--json does not work with `-`', 'standard output can hold the snapshot or the JSON document');
+      throw usageError('--json does not work with `-`', 'standard output can carry either the snapshot or the JSON document');
     if (path === STDOUT && output.terminal)
-      throw usageError('a terminal cannot show a binary snapshot', `${command('etcd-warden', 'export', reference, '-')} > snapshot.db`);
+      throw usageError(
+        'refusing to write a binary snapshot to a terminal',
+        `${command('etcd-warden', 'export', reference, '-')} > snapshot.db`,
+      );
     const [{ isFileReference }, { exportBackup, exportFile }] = await Promise.all([
       import('../../inspect/open.ts'),
       import('../../backup/export.ts'),
@@ -101,7 +104,7 @@ export const verb: Verb = {
 interface Saved {
   readonly bytes: number;
   readonly suspect: string | undefined;
-  /** A signed manifest, which goes beside the snapshot. It has the SHA-256 of the file. */
+  /** A signed manifest, which is saved next to the snapshot and contains its SHA-256. */
   readonly signed?: Buffer | undefined;
 }
 
@@ -148,7 +151,7 @@ async function save(
       text: [
         `saved ${source}${store === undefined ? '' : ` from ${store}`} to ${path}: ${formatBytes(bytes)}, verified`,
         `SHA-256 ${sha256}`,
-        beside !== undefined && `${beside} has the signature`,
+        beside !== undefined && `the signature is in ${beside}`,
       ],
     };
   } finally {
@@ -159,12 +162,12 @@ async function save(
 async function saveFiles(invocation: Invocation, reference: string, folder: string): Promise<Answer> {
   const { json, output, context, options } = invocation;
   if (invocation.arguments.length > 1 || options['at'] !== undefined || options['revision'] !== undefined)
-    throw usageError('--files works with the id of a backup only', 'save the snapshot with a second command');
+    throw usageError('--files takes only a backup ID', 'export the snapshot with a separate command');
   const [{ isFileReference }, { openFiles, unpackArchive }] = await Promise.all([
     import('../../inspect/open.ts'),
     import('../../backup/files/export.ts'),
   ]);
-  if (isFileReference(reference)) throw usageError('--files needs the id of a backup: a snapshot file holds no other files');
+  if (isFileReference(reference)) throw usageError('--files needs a backup ID: a snapshot file contains no other files');
   if (folder === STDOUT && (json || output.terminal))
     throw usageError(
       '`--files -` prints a binary archive',
@@ -189,10 +192,10 @@ async function saveFiles(invocation: Invocation, reference: string, folder: stri
         json: { source: backup.id, store: archive.store, folder, ...done },
         text: [
           `saved ${files} files of ${backup.id} from ${archive.store} to ${folder}: ${formatBytes(bytes)}, verified`,
-          notOwned > 0 && `the owner of ${notOwned} files and folders could not be set: run this command as root`,
+          notOwned > 0 && `the owner of ${notOwned} files and directories could not be set: run this command as root`,
           withoutSetuid.length > 0 &&
-            `without their bits for setuid and setgid: ${firstOf(withoutSetuid)}. Check that you need these bits, then add them with chmod${options['keepSetuid'] === true ? '' : ', or save the files with --keep-setuid'}`,
-          'compare them with the machine before you copy them to their places: some belong to one machine only',
+            `saved without their setuid and setgid bits: ${firstOf(withoutSetuid)}. Check that you need these bits, then add them with chmod${options['keepSetuid'] === true ? '' : ', or export the files with --keep-setuid'}`,
+          'compare the files with those on the host before you copy them into place: some are specific to one host',
         ],
       };
     },

@@ -4,8 +4,8 @@ import type { Verb } from '../verb.ts';
 const TIMEOUT_MS = 5000;
 
 export const verb: Verb = {
-  description: 'Requests /healthz from the daemon on this machine. For container images without a shell.',
-  exitCodes: { 0: 'the daemon is alive', 1: 'it is not' },
+  description: 'Requests /healthz from the daemon on this host. Intended for container images without a shell.',
+  exitCodes: { 0: 'the daemon is alive', 1: 'the daemon is unhealthy or unreachable' },
   examples: [['etcd-warden healthcheck', 'in the HEALTHCHECK line of a Dockerfile']],
   async run({ loaded, context }) {
     const { listen } = loaded.config.http;
@@ -15,14 +15,14 @@ export const verb: Verb = {
     const url = `http://${address}:${port}/healthz`;
     const status = await statusOf(url, AbortSignal.any([context.signal, AbortSignal.timeout(TIMEOUT_MS)])).catch((cause: unknown) => {
       context.signal.throwIfAborted();
-      throw new WardenError('unreachable', `the daemon does not answer at ${url}`, { hint: 'start it with `etcd-warden run`', cause });
+      throw new WardenError('unreachable', `the daemon does not respond at ${url}`, { hint: 'start it with `etcd-warden run`', cause });
     });
     const ok = status === 200;
-    return { exitCode: ok ? 0 : 1, json: { status }, text: ok ? 'alive' : `the daemon answered with HTTP status ${status}` };
+    return { exitCode: ok ? 0 : 1, json: { status }, text: ok ? 'alive' : `the daemon responded with HTTP status ${status}` };
   },
 };
 
-/** Without `fetch`, which would ask the proxy of the environment when NODE_USE_ENV_PROXY is set. */
+/** Avoids `fetch`, which would use the proxy from the environment when NODE_USE_ENV_PROXY is set. */
 function statusOf(url: string, signal: AbortSignal): Promise<number | undefined> {
   const { promise, resolve, reject } = Promise.withResolvers<number | undefined>();
   const request = process.getBuiltinModule('node:http').get(url, { agent: false, signal }, (response) => {

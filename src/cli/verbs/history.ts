@@ -3,11 +3,11 @@ import type { Verb } from '../verb.ts';
 
 export const verb: Verb = {
   description:
-    'Lists all changes of a key that a backup still has, the oldest first. etcd does not record times, so WHEN is the time between two backups.\nID can also be a file, such as ./snapshot.db.',
+    'Lists all changes to a key that a backup still contains, oldest first. etcd does not record timestamps, so WHEN is the interval between two backups.\nID can also be a file, such as ./snapshot.db.',
   exitCodes: { 3: 'with --all: some backups could not be read', 10: 'there is no such key' },
   examples: [
     ['etcd-warden history latest /app/settings', 'changes in the newest backup'],
-    ['etcd-warden history latest deployment/web -n shop --all', 'changes of an object of Kubernetes'],
+    ['etcd-warden history latest deployment/web -n shop --all', 'changes to a Kubernetes object'],
     ['etcd-warden history latest /app/settings --all --values', 'changes in all backups of this cluster, with the beginning of each value'],
   ],
   options: [
@@ -15,7 +15,7 @@ export const verb: Verb = {
     ['--values', 'show the beginning of each value'],
     ...NAMESPACES,
     SHOW_SECRETS,
-    ['--base64-key', 'the key is in base64'],
+    ['--base64-key', 'the key is base64-encoded'],
     FROM_STORE,
   ],
   shows: ['identity-file'],

@@ -5,10 +5,11 @@ import { withCatalog } from '../selection.ts';
 import type { Verb } from '../verb.ts';
 
 export const verb: Verb = {
-  description: 'Keeps a backup until `release`, whatever the retention rules say. The stores record this, so it applies to every daemon.',
+  description:
+    'Protects a backup from pruning and deletion until you run `release`, regardless of the retention rules. The hold is recorded in the stores, so it applies to every daemon.',
   exitCodes: FACT_EXIT_CODES,
   examples: [['etcd-warden hold latest --reason "before upgrade to 3.6"', '`list` shows the reason']],
-  options: [['--reason <text>', 'why to keep it']],
+  options: [['--reason <text>', 'why the backup must be kept']],
   uses: ['stores'],
   changes: true,
   run: async (invocation) =>

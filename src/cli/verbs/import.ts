@@ -12,14 +12,14 @@ import type { Verb } from '../verb.ts';
 
 export const verb: Verb = {
   description:
-    'Checks snapshots from other tools and stores them like backups. Files can be plain, .zip (RKE, RKE2, k3s), .zst or .age, or a copy of member/snap/db. Damaged files are refused.\nImported backups never count as `latest`, because no member can confirm them. Their time comes from --time, the name of the file or its folder, or the last change of the file. If several files have the same file time and no time in their names, a copy has set it: they are stored as undated, and `prune` never removes them. A snapshot that is already stored is not stored again.',
-  exitCodes: { 3: 'some files were not imported, or not on every store', 13: 'the file is damaged' },
+    'Verifies snapshots from other tools and stores them as backups. Files can be plain, .zip (RKE, RKE2, k3s), .zst or .age, or a copy of member/snap/db. Damaged files are rejected.\nImported backups never count as `latest`, because no member can confirm them. Their time comes from --time, the name of the file or its directory, or the modification time. If several files have the same modification time and no time in their names, the time was set by copying them: they are stored as undated, and `prune` never removes them. A snapshot that is already stored is skipped.',
+  exitCodes: { 3: 'some files were not imported, or not to every store', 13: 'the file is damaged' },
   examples: [
     ['etcd-warden import ./snapshot.db --cluster prod', 'to the stores of a configured cluster'],
     ['etcd-warden import /var/lib/rancher/rke2/server/db/snapshots/etcd-snapshot-a --to /var/backups/etcd', 'without a configuration file'],
   ],
   options: [
-    ['--time <time>', 'when the snapshot was taken; for a single file'],
+    ['--time <time>', 'when the snapshot was taken (single file only)'],
     ['--label <text>', 'text to store with each backup'],
   ],
   shows: ['recipients', 'identity-file', 'signing-key-file'],
@@ -33,7 +33,7 @@ export const verb: Verb = {
     ]);
     const text = textOption(invocation, 'time');
     const time = text === undefined ? undefined : timeGiven(text, context.now());
-    if (time !== undefined && files.length > 1) throw usageError('--time works with one file only', 'import the files one by one');
+    if (time !== undefined && files.length > 1) throw usageError('--time works only with a single file', 'import the files one by one');
     const cluster = clusterOf(loaded.config, chosenCluster(loaded));
     requireStore(cluster);
     const { name, encryption, backup } = cluster;
@@ -79,8 +79,8 @@ function undatedText(lines: readonly Line[]): Text {
   const [first] = undated;
   if (first === undefined) return [];
   return [
-    `${count(undated.length, 'snapshot')} without a date: the files have the same time, probably from a copy, and their names have none. \`prune\` never removes them`,
-    `hint: to give one its date, import it again with --time, then delete the undated one: etcd-warden import ${quote(first.file)} --time 2026-11-22T10:00:00Z`,
+    `${count(undated.length, 'snapshot')} without a date: the files have the same modification time, probably from being copied, and their names contain no time. \`prune\` never removes them`,
+    `hint: to date a snapshot, import it again with --time, then delete the undated backup: etcd-warden import ${quote(first.file)} --time 2026-11-22T10:00:00Z`,
   ];
 }
 

@@ -3,22 +3,22 @@ import type { Verb } from '../verb.ts';
 
 export const verb: Verb = {
   description:
-    'Lists keys with revision, version, size and lease. With --summary, it shows which prefixes fill the database. HISTORY is what the next compaction can remove.\nIn place of a prefix, name a kind of Kubernetes as in kubectl.\nID can also be a file, such as ./snapshot.db.',
+    'Lists keys with their revision, version, size and lease. With --summary, it shows which prefixes use the most space. HISTORY is the space that the next compaction can free.\nInstead of a prefix, you can name a Kubernetes kind as in kubectl.\nID can also be a file, such as ./snapshot.db.',
   examples: [
     ['etcd-warden keys latest /registry/configmaps/ --from s3://bucket/prefix', 'reads only a small part of the backup'],
-    ['etcd-warden keys latest /app/ --at 2026-11-22T10:05:30', 'as they were at this time, if changes are recorded'],
-    ['etcd-warden keys latest deployments -n shop', 'objects of Kubernetes; without a kind, all of the namespace'],
-    ['etcd-warden keys ./snapshot.db --summary --depth 2', 'what fills the database'],
+    ['etcd-warden keys latest /app/ --at 2026-11-22T10:05:30', 'the keys at this point in time (needs the change log)'],
+    ['etcd-warden keys latest deployments -n shop', 'Kubernetes objects; omit the kind for the whole namespace'],
+    ['etcd-warden keys ./snapshot.db --summary --depth 2', 'find out what fills the database'],
   ],
   options: [
     ['--summary', 'show sizes for each prefix instead of the keys'],
-    ['--depth <levels>', 'with --summary: levels of a prefix (default: 3)'],
-    ['--separator <text>', 'with --summary: text between the levels (default: /)'],
+    ['--depth <levels>', 'with --summary: number of prefix levels (default: 3)'],
+    ['--separator <text>', 'with --summary: separator between prefix levels (default: /)'],
     ['--limit <count>', 'print at most this many lines'],
     AT,
     ['--revision <revision>', 'show the keys as of this revision (default: the newest in the backup)'],
     ...NAMESPACES,
-    ['--base64-key', 'the prefix is in base64'],
+    ['--base64-key', 'the prefix is base64-encoded'],
     FROM_STORE,
   ],
   shows: ['identity-file'],

@@ -11,7 +11,10 @@ import { changesRemarks, windowText } from '../output/window.ts';
 import { withCatalog } from '../selection.ts';
 import type { Verb } from '../verb.ts';
 
-/** A first backup without a configuration file belongs to the cluster `default`, so it seems to be gone afterwards. */
+/**
+ * Reports that a cluster has no backups, and names the other clusters in the stores. A backup taken without a
+ * configuration file belongs to the cluster `default`, so it seems to disappear once a file names the cluster.
+ */
 export async function nothingOf(cluster: string, stores: readonly Store[], signal: AbortSignal): Promise<string[]> {
   const places = stores.map(({ location }) => location);
   const { clusters: all } = await listClusters(stores, { signal });
@@ -28,10 +31,10 @@ export async function nothingOf(cluster: string, stores: readonly Store[], signa
 
 export const verb: Verb = {
   description:
-    'Lists backups, the newest last: age, revision, size, stores, the result of the last check, and what the retention rules would do. docs/backups.md explains the columns.',
+    'Lists backups, newest last: age, revision, size, stores, the result of the last verification, and what the retention rules would do. If there is a change log, it also shows the window for point-in-time recovery. docs/backups.md explains the columns.',
   examples: [
     ['etcd-warden list --from /var/backups/etcd', 'without a configuration file'],
-    ['etcd-warden list --cluster prod --json', 'for programs'],
+    ['etcd-warden list --cluster prod --json', 'for scripts'],
   ],
   uses: ['stores'],
   run: async (invocation) =>

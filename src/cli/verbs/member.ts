@@ -5,7 +5,7 @@ import { flagOf } from '../options.ts';
 
 const ACTIONS = ['list', 'add', 'remove', 'promote', 'replace'];
 
-/** Flags that only some actions have. Otherwise a misplaced flag would be ignored without a message. */
+/** Flags that apply only to some actions. Without this table, a misplaced flag would be silently ignored. */
 const ACTIONS_OF_FLAGS: Readonly<Record<string, readonly string[]>> = {
   exitCode: ['list'],
   peerUrls: ['add', 'replace'],
@@ -25,53 +25,50 @@ const ACTIONS_OF_FLAGS: Readonly<Record<string, readonly string[]>> = {
 
 export const verb: Verb = {
   description:
-    'list: shows all members, also without quorum.\nadd: adds a learner, prints the settings for its etcd, waits until it has caught up, promotes it, and compares the data of all members.\npromote: makes a learner a voter.\nremove: moves leadership away if necessary, asks, and removes the member.\nreplace: gives a broken member new data from the others. It shows what is wrong and the plan, and asks first. The old data is moved away, never deleted. With --data-dir and --unit or --static-pod, it stops and starts the etcd of this machine itself.\nNAME can also be an id or an address. Rules protect the quorum: docs/members.md explains them. After an interruption, run the same command again.',
+    'list: shows all members, even without quorum.\nadd: adds a learner, prints its etcd settings, waits until it has caught up, promotes it, and compares the data of all members.\npromote: promotes a learner to a voter.\nremove: transfers leadership if necessary, asks for confirmation, and removes the member.\nreplace: rebuilds a broken member with data from the other members. It shows the diagnosis and the plan, and asks for confirmation first. The old data is moved aside, never deleted. With --data-dir and either --unit or --static-pod, it also stops and starts etcd on this host.\nNAME can also be an ID or an address. Safety rules protect the quorum: docs/members.md explains them. After an interruption, rerun the same command.',
   exitCodes: {
     1: 'the member was not started or did not catch up in time',
     10: 'there is no such member',
-    11: 'another process works on the cluster',
+    11: 'another process is working on the cluster',
     13: 'members have different data',
-    14: 'a rule or etcd refuses it',
+    14: 'refused by a safety rule, or rejected by etcd',
   },
   examples: [
-    ['etcd-warden member list --endpoints https://10.0.0.1:2379', 'show who leads and who is behind'],
+    ['etcd-warden member list --endpoints https://10.0.0.1:2379', 'show the leader and any lagging members'],
     ['etcd-warden member add m4 --peer-urls https://10.0.0.4:2380', 'add a member'],
-    ['etcd-warden member remove m2 --dry-run', 'check every rule, change nothing'],
+    ['etcd-warden member remove m2 --dry-run', 'check every rule without changing anything'],
     [
       'etcd-warden member replace m3 --dry-run --endpoints https://10.0.0.1:2379',
-      'show what is wrong and each step; use the address of a healthy member',
+      'show the diagnosis and each step; use the address of a healthy member',
     ],
     [
       'etcd-warden member replace m3 --unit etcd.service --environment-file /etc/default/etcd --data-dir /var/lib/etcd',
-      'on the machine of m3, with systemd',
+      'on the host of m3, with systemd',
     ],
     [
       'etcd-warden member replace m3 --static-pod /etc/kubernetes/manifests/etcd.yaml --data-dir /var/lib/etcd',
-      'on the machine of m3, with kubeadm',
+      'on the host of m3, with kubeadm',
     ],
   ],
   choices: ACTIONS,
   options: [
-    [
-      '--peer-urls <urls>',
-      'addresses of the new member for the other members, separated by commas; with `replace` only if it was removed before',
-    ],
-    ['--voter', 'with `add`: add a voter, not a learner; beside a single member, this stops the cluster until the new one runs'],
+    ['--peer-urls <urls>', 'comma-separated peer URLs of the new member; with `replace`, only if the member was already removed'],
+    ['--voter', 'with `add`: add a voter instead of a learner; a single-member cluster is then unavailable until the new member runs'],
     ['--no-wait', 'do not wait until the member has caught up, and do not compare the data'],
-    ['--start-timeout <time>', 'longest wait for the start and the data of the member (default: 30m; with `replace` 1h)'],
-    ['--unit <unit>', 'with `replace`: systemd unit of the etcd on this machine, to stop and start it'],
+    ['--start-timeout <time>', 'timeout for the member to start and catch up (default: 30m; with `replace` 1h)'],
+    ['--unit <unit>', 'with `replace`: systemd unit used to stop and start etcd on this host'],
     ['--environment-file <path>', 'with --unit: file in which to change ETCD_INITIAL_CLUSTER_STATE'],
-    ['--static-pod <path>', 'with `replace`: manifest of the etcd on this machine, to stop and start it'],
-    ['--data-dir <path>', 'with `replace`: data directory on this machine, to move it to NAME.replaced-TIME'],
+    ['--static-pod <path>', 'with `replace`: static pod manifest used to stop and start etcd on this host'],
+    ['--data-dir <path>', 'with `replace`: data directory on this host, which is moved to NAME.replaced-TIME'],
     ['--wal-dir <path>', 'with `replace`: WAL directory, if etcd runs with --wal-dir'],
     [
       '--platform <platform>',
-      'with `replace`: auto, systemd, kubeadm, rke2, k3s or plain; for rke2 and k3s it prints their own procedure (default: auto)',
+      'with `replace`: auto, systemd, kubeadm, rke2, k3s or plain; for rke2 and k3s, the command prints their own procedure (default: auto)',
     ],
-    ['--data-moved', 'with `replace`: confirm that etcd is stopped and its old data is moved away, on another machine'],
-    ['--healthy', 'with `replace`: replace the member although nothing is wrong, for example for a new disk'],
-    ['--degraded', 'with `replace`: continue although another member is broken too, if a majority remains'],
-    ['--exit-code', 'with `list`: end with exit code 1 if there is no quorum'],
+    ['--data-moved', 'with `replace`: confirm that etcd on another host is stopped and its old data has been moved aside'],
+    ['--healthy', 'with `replace`: replace the member even though it is healthy, for example to move to a new disk'],
+    ['--degraded', 'with `replace`: continue even if another member is also broken, as long as quorum remains'],
+    ['--exit-code', 'with `list`: exit with code 1 if there is no quorum'],
     DRY_RUN,
     YES,
   ],
@@ -94,7 +91,7 @@ export const verb: Verb = {
     if (action !== 'list' && (name === undefined || name === ''))
       throw usageError(
         `\`member ${action}\` needs the name of a member`,
-        action === 'add' ? 'etcd-warden member add NAME --peer-urls URL' : '`etcd-warden member list` shows names and ids',
+        action === 'add' ? 'etcd-warden member add NAME --peer-urls URL' : '`etcd-warden member list` shows names and IDs',
       );
     if (action === 'replace') return (await import('../member/replace.ts')).replace(invocation);
     const { change, list } = await import('../member/change.ts');

@@ -4,20 +4,20 @@ import type { Verb } from '../verb.ts';
 
 export const verb: Verb = {
   description:
-    'Sends a test message to each receiver in the section `notify` of the configuration. The daemon uses them to report problems (docs/messages.md).',
-  exitCodes: { 1: 'a receiver did not accept the message' },
-  examples: [['etcd-warden notify test', 'after each change of a receiver']],
+    'Sends a test notification to each receiver in the `notify` section of the configuration. The daemon reports problems to these receivers (docs/messages.md).',
+  exitCodes: { 1: 'a receiver did not accept the notification' },
+  examples: [['etcd-warden notify test', 'after changing a receiver']],
   choices: ['test'],
   async run({ loaded: { config }, context }) {
     const { receivers } = config.notify;
-    if (receivers.length === 0) throw usageError('the configuration has no receiver', 'set an option such as notify.webhookUrlFile');
+    if (receivers.length === 0) throw usageError('no notification receiver is configured', 'set an option such as notify.webhookUrlFile');
     const { send } = await import('../../notify/send.ts');
     const nowMs = context.now().getTime();
     const notice: Notice = {
       cluster: Object.keys(config.clusters)[0],
       code: 'test',
       severity: 'warning',
-      text: 'test message from `etcd-warden notify test`; there is no problem',
+      text: 'test notification from `etcd-warden notify test`; there is no problem',
       resolved: false,
       sinceMs: nowMs,
     };

@@ -10,10 +10,10 @@ import type { Verb } from '../verb.ts';
 
 export const verb: Verb = {
   description:
-    'Removes backups that no retention rule keeps, and shows the reason for each backup. Without a rule, nothing is removed.\nThe last verified backup on each store always stays. So do held backups, the newest verified backup of each earlier generation, backups that recorded changes need, and imported snapshots without a date.',
+    'Removes backups that no retention rule keeps, and shows the reason for each backup. Without a rule, nothing is removed.\nThe last verified backup on each store is always kept. So are held backups, the newest verified backup of each earlier generation, backups that the change log needs for point-in-time recovery, and undated imported snapshots.',
   exitCodes: { 1: 'a backup could not be removed', 3: 'a store could not be listed, so nothing was removed' },
   examples: [
-    ['etcd-warden prune --dry-run', 'show the reasons, remove nothing'],
+    ['etcd-warden prune --dry-run', 'show the reasons without removing anything'],
     ['etcd-warden prune --from /var/backups/etcd --keep-daily 14 --keep-last 3', 'without a configuration file'],
   ],
   options: [['--dry-run', 'only show what would be removed']],
@@ -62,7 +62,7 @@ export function pruneText({ cluster, lines, skipped, remarks, dryRun, changes = 
 }
 
 function changesText({ store, outcome, segments, bytes, detail }: ChangesLine): string {
-  const size = `${count(segments, 'object')} with old changes, ${formatBytes(bytes)}`;
+  const size = `${count(segments, 'old change log segment')}, ${formatBytes(bytes)}`;
   if (outcome === 'would-remove') return `${store}: ${size} would be removed`;
   return `${store}: ${size} removed${detail === undefined ? '' : `; ${detail}`}`;
 }

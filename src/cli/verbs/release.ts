@@ -5,9 +5,9 @@ import type { Verb } from '../verb.ts';
 
 export const verb: Verb = {
   description:
-    'Ends a hold: the retention rules apply to this backup again. If it is the newest verified backup of an earlier generation, this generation is no longer kept either.',
+    'Releases a hold, so that the retention rules apply to the backup again. If it is the newest verified backup of an earlier generation, that generation is no longer protected either.',
   exitCodes: FACT_EXIT_CODES,
-  examples: [['etcd-warden release 20261122T100000123Z-k3f9qa', 'the id is in `etcd-warden list`']],
+  examples: [['etcd-warden release 20261122T100000123Z-k3f9qa', '`etcd-warden list` shows the IDs']],
   uses: ['stores'],
   changes: true,
   run: async (invocation) =>

@@ -3,7 +3,7 @@ import type { Verb } from '../verb.ts';
 
 export const verb: Verb = {
   description:
-    'Runs until SIGTERM. The daemon takes backups on schedule, removes old ones, completes missing copies, verifies them, tests restores, maintains etcd, and serves health checks, metrics and the API.\nSIGHUP reloads the configuration.',
+    'Runs the daemon until SIGTERM. The daemon takes scheduled backups, prunes old backups, completes missing copies, verifies backups, runs restore drills, and maintains etcd (compaction, defragmentation, NOSPACE recovery). It serves health checks, Prometheus metrics and the API.\nIf `changes.keep` is set, it records the change log for point-in-time recovery. If `notify` has receivers, it sends notifications about problems.\nFor high availability, run several daemons. They use leader election in etcd: one daemon is active, and the others stand by.\nSIGHUP reloads the configuration.',
   examples: [['etcd-warden run --config /etc/etcd-warden/config.yaml', 'as in the systemd unit']],
   changes: true,
   async run({ loaded, options, context, json }) {
@@ -15,11 +15,11 @@ export const verb: Verb = {
     const { logger, signal } = context;
     // Otherwise Node prints its warnings as plain text between the JSON lines of the log.
     process.removeAllListeners('warning').on('warning', (warning) => {
-      // An installation from git runs TypeScript by such a feature, which users cannot change.
-      if (warning.name !== 'ExperimentalWarning') logger.warn({ error: warning }, 'Node.js has a warning');
+      // An installation from git relies on an experimental feature to run TypeScript, and users cannot change that.
+      if (warning.name !== 'ExperimentalWarning') logger.warn({ error: warning }, 'Node.js emitted a warning');
     });
-    // Node would end the process, with the backups of all clusters. What the daemon waits for has its own handler.
-    process.on('unhandledRejection', (reason) => logger.error({ error: asError(reason) }, 'unexpected error; the daemon goes on'));
+    // Node would terminate the process, which would stop the backups of all clusters. Awaited promises have their own handlers.
+    process.on('unhandledRejection', (reason) => logger.error({ error: asError(reason) }, 'unexpected error; the daemon keeps running'));
     const reload = async (): Promise<typeof loaded.config> => {
       const { config, warnings } = loadConfig({ flags: options, env: process.env });
       for (const warning of warnings) logger.warn({}, warning);

@@ -6,7 +6,7 @@ import { withCatalog } from '../selection.ts';
 import type { Verb } from '../verb.ts';
 
 export const verb: Verb = {
-  description: 'Shows everything that is known about a backup: its manifest, its copies, checks and holds.',
+  description: 'Shows everything that is known about a backup: its manifest, copies, checks and holds.',
   examples: [['etcd-warden show latest --from s3://bucket/prefix', 'the newest backup']],
   uses: ['stores'],
   run: async (invocation) =>
@@ -19,7 +19,7 @@ export const verb: Verb = {
     }),
 };
 
-/** Nested data as indented `name: value` lines. */
+/** Formats nested data as indented `name: value` lines. */
 function describe(value: object): Text {
   const names = Array.isArray(value) ? undefined : Object.keys(value);
   return Object.values(value).map((item: unknown, index) => {

@@ -11,13 +11,13 @@ import type { Verb } from '../verb.ts';
 
 export const verb: Verb = {
   description:
-    'Signs backups that signing.key has not signed: older ones, or those of a key that you replace. It reads no snapshot. You say that these backups are yours, so look at the list before you agree.\nWithout an id, it signs all of them, and generations that were accepted before. docs/signing.md explains the keys.',
-  exitCodes: { ...FACT_EXIT_CODES, 14: 'not confirmed, or the stores have different manifests of the backup' },
+    'Signs backups that signing.key has not signed: older backups, or those signed by a key that you are rotating out. The snapshots are not read. By signing, you vouch for these backups, so review the list before you confirm.\nWithout an ID, the command signs all such backups, and previously accepted generations. docs/signing.md explains the keys.',
+  exitCodes: { ...FACT_EXIT_CODES, 14: 'not confirmed, or the manifests of the backup differ between stores' },
   examples: [
-    ['etcd-warden sign --cluster prod', 'after signing.key was set: shows the older backups, and asks'],
-    ['etcd-warden sign 20261122T100000123Z-k3f9qa', 'only this one'],
+    ['etcd-warden sign --cluster prod', 'after setting signing.key: lists the older backups and asks for confirmation'],
+    ['etcd-warden sign 20261122T100000123Z-k3f9qa', 'sign one backup'],
   ],
-  options: [['--dry-run', 'only show which backups it would sign'], YES],
+  options: [['--dry-run', 'only show which backups would be signed'], YES],
   shows: ['signing-key-file', 'signing-trusted'],
   uses: ['stores'],
   changes: true,
@@ -32,19 +32,23 @@ export const verb: Verb = {
       const signer = signerOf(settings);
       if (signer === undefined)
         throw usageError(
-          'no key is configured',
+          'no signing key is configured',
           'set signing.keyFile, or --signing-key-file without a configuration file (docs/signing.md)',
         );
       const trust = trustOf(settings);
       if (trust?.keys.has(signer.publicKey) === false)
-        throw new WardenError('refused', 'signing.trusted does not have the public key of signing.key, so the signature would not count', {
-          hint: `add this line to signing.trusted: ${signer.publicKey}`,
-        });
+        throw new WardenError(
+          'refused',
+          'signing.trusted does not contain the public key of signing.key, so the signature would not be trusted',
+          {
+            hint: `add this line to signing.trusted: ${signer.publicKey}`,
+          },
+        );
       const unsigned = await findUnsigned(stores, cluster, signer, trust, context.signal);
       const chosen = unsigned.backups.filter(({ backup }) => id === undefined || backup.id.startsWith(id));
       const usable = chosen.filter(({ objects }) => objects !== undefined);
       const differing = chosen.filter(({ objects }) => objects === undefined).map(({ backup }) => backup.id);
-      const notes = differing.map((each) => `${each} is left out: its manifests differ between the stores, or cannot be read`);
+      const notes = differing.map((each) => `${each} is skipped: its manifests differ between the stores, or cannot be read`);
       const ids = usable.map(({ backup }) => backup.id);
       const result = { cluster, publicKey: signer.publicKey, left: differing };
       if (unsigned.isEmpty) {
@@ -54,7 +58,7 @@ export const verb: Verb = {
       if (usable.length === 0) {
         if (id !== undefined && differing.length > 0)
           throw new WardenError('refused', notes[0]!, { hint: `compare them: ${command('etcd-warden', 'show', id)}` });
-        const done = id === undefined ? 'every backup' : `every backup that begins with ${id}`;
+        const done = id === undefined ? 'every backup' : `every backup whose ID starts with ${id}`;
         return { json: { ...result, signed: [] }, text: [`nothing to sign: this key has signed ${done}`, labelled('note', notes)] };
       }
       const listed = table(COLUMNS, usable);

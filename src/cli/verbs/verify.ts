@@ -17,23 +17,23 @@ type Level = (typeof LEVELS)[number];
 
 export const verb: Verb = {
   description:
-    'Reads backups again from their stores, and records the result there. There are three levels:\nstored: the checksum of the stored file. This needs no key.\ncontent: also the checksum of the decrypted and decompressed snapshot.\nproved: also every page and record of the database, and its hash (HashKV), which must be the one that members reported when the backup was taken. Without a recorded hash, the result is `content`.\nID can also be a file, such as ./snapshot.db.',
+    'Re-reads backups from their stores, verifies them, and records the result in the stores. There are three levels:\nstored: checks the checksum of the stored file. This needs no encryption key.\ncontent: also checks the checksum of the decrypted and decompressed snapshot.\nproved: also checks every page and record of the database, and compares its hash (HashKV) with the hash that members reported when the backup was taken. Without a recorded hash, the result is `content`.\nID can also be a file, such as ./snapshot.db.',
   exitCodes: {
-    1: 'not checked, not on every store, or not as deeply as --level demands',
-    12: 'the key for encrypted backups is wrong, or missing although --level needs it; only the stored bytes were checked',
+    1: 'not verified, not verified on every store, or not verified to the level that --level requires',
+    12: 'the key for encrypted backups is wrong, or missing even though --level needs it; only the stored bytes were checked',
     13: 'a backup is damaged',
   },
   examples: [
     ['etcd-warden verify --latest', 'the newest backup on every store'],
-    ['etcd-warden verify --all --level stored --store s3', 'every backup on one store, without a key'],
-    ['etcd-warden verify ./snapshot.db', 'a file from etcdctl'],
+    ['etcd-warden verify --all --level stored --store s3', 'every backup on one store, without an encryption key'],
+    ['etcd-warden verify ./snapshot.db', 'an etcdctl snapshot'],
   ],
   options: [
     ['--latest', 'verify the newest backup (default)'],
     ['--all', 'verify every backup'],
     ['--store <name>', 'verify only the copies on this store'],
-    ['--level <level>', 'stored, content or proved (default: proved, as far as possible)'],
-    ['--repair-index', 'also build the key index of each undamaged backup again'],
+    ['--level <level>', 'stored, content or proved (default: the highest possible level)'],
+    ['--repair-index', 'also rebuild the key index of each intact backup'],
   ],
   shows: ['identity-file'],
   uses: ['stores'],
@@ -43,7 +43,7 @@ export const verb: Verb = {
     const [reference] = invocation.arguments;
     const level = choiceOption(invocation, 'level', LEVELS);
     if ([reference, options['latest'], options['all']].filter((choice) => choice !== undefined).length > 1)
-      throw usageError('give an id, --latest or --all, but only one of them');
+      throw usageError('specify only one of a backup ID, --latest and --all');
     const { isFileReference } = await import('../../inspect/open.ts');
     if (reference !== undefined && isFileReference(reference)) return verifyPlainFile(reference, invocation, level);
     return verifyBackups(invocation, reference, level);
@@ -100,11 +100,11 @@ async function verifyBackups(invocation: Invocation, reference: string | undefin
   });
 }
 
-/** The newest backup of this store can be older than that of another one. */
+/** Selects per store, because the newest backup can differ between stores. */
 function chosen(catalog: Catalog, store: Store, reference: string | undefined, all: boolean): readonly Backup[] {
   const here = catalog.backups.filter(({ copies }) => copies.some((copy) => copy.store === store.name && copy.manifest === 'present'));
   if (all) return here;
-  // Also a damaged one: otherwise a second run would check an older backup, and find all well.
+  // A damaged backup counts too. Otherwise a second run would verify an older backup and report success.
   if (reference === undefined || reference === 'latest') {
     const newest = here.findLast((backup) => !isImported(backup)) ?? here.at(-1);
     return newest === undefined ? [] : [newest];
@@ -113,7 +113,7 @@ function chosen(catalog: Catalog, store: Store, reference: string | undefined, a
   return here.filter((backup) => backup.id === id);
 }
 
-/** Manifests of the wanted backups that cannot be used. Without them, a damaged or changed one would go unnoticed. */
+/** Finds unusable manifests among the requested backups, so that a damaged or modified backup does not go unnoticed. */
 function unreadOn(
   { name }: Store,
   { backups, oddities }: Catalog,
@@ -131,14 +131,14 @@ function unreadOn(
     if (store !== name || id === undefined || !isWanted(id)) return false;
     const backup = backups.find((each) => each.id === id);
     if (backup?.copies.some((copy) => copy.store === name && copy.manifest === 'present') === true) return false;
-    // Without any signed manifest, the backup does not count, and `list` names it.
+    // Without any signed manifest, the backup is ignored, and `list` reports it.
     return kind === 'unreadable-manifest' || (kind === 'not-signed' && backup !== undefined);
   });
 }
 
 type Line = VerifyLine & { readonly index?: { readonly outcome: 'built' | 'failed' | 'skipped'; readonly error?: ErrorDetails } };
 
-/** The index of a damaged copy would give wrong answers. */
+/** Skips damaged copies, whose index would give wrong results. */
 async function repairIndex(
   backup: Backup,
   { outcome }: VerifyLine,
@@ -157,7 +157,7 @@ async function repairIndex(
   }
 }
 
-/** If `--level` was given, a check that did not reach this level is no success. */
+/** If `--level` was given, a verification that did not reach this level is a failure. */
 function exitCodeOf(lines: readonly Line[], level: Level | undefined): number {
   if (lines.some(({ outcome, files }) => outcome === 'failed' || files?.outcome === 'failed')) return 13;
   const withoutKey = level !== undefined && level !== 'stored' && lines.some((line) => line.level === 'stored');
@@ -174,7 +174,7 @@ async function verifyPlainFile(path: string, { loaded, options, context }: Invoc
   const { verifyFile } = await import('../../verify/verify-file.ts');
   const found = await verifyFile(path, await identityFor(settingsForFile(loaded)), context);
   const unproved = level === 'proved' && found.outcome === 'ok';
-  const reason = [found.reason, 'a file has no recorded hash of a member to compare with'].filter(Boolean).join('; ');
+  const reason = [found.reason, 'a file has no recorded member hash to compare with'].filter(Boolean).join('; ');
   const result: VerifiedFile = unproved ? { ...found, reason, code: 'unproved' } : found;
   return {
     exitCode: result.outcome === 'failed' ? 13 : unproved ? 1 : 0,
@@ -183,7 +183,7 @@ async function verifyPlainFile(path: string, { loaded, options, context }: Invoc
   };
 }
 
-/** What a cluster that is restored from this file has besides its keys. */
+/** Describes what a cluster restored from this file would contain besides its keys. */
 function contentsText({ contents }: VerifiedFile): Text {
   if (contents === undefined) return undefined;
   const { storageVersion, members, leaseCount, authEnabled, users, roles } = contents;
