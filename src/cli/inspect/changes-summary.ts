@@ -1,4 +1,4 @@
-/** `changes --summary`: who writes how much, from the recorded changes, otherwise from the live keys. */
+/** Implements `changes --summary`: write volume by writer, from the change log or, if there is none, from the live keys. */
 import { formatBytes } from '../../config/units.ts';
 import { asError, usageError, WardenError } from '../../errors.ts';
 import { type WrittenBy, WriteTally } from '../../writers/tally.ts';
@@ -13,10 +13,10 @@ import { type SummaryOptions, summaryOptions } from './summary-options.ts';
 
 export async function changesSummary(invocation: Invocation, wanted: WantedChanges): Promise<Answer> {
   const { context, output, loaded } = invocation;
-  if (invocation.options['values'] === true) throw usageError('--values shows single changes, so it does not work with --summary');
+  if (invocation.options['values'] === true) throw usageError('--values shows individual changes, so it cannot be used with --summary');
   const options = summaryOptions(invocation);
   let areRecorded = false;
-  let missing = new WardenError('nothing-found', 'no store was given, so there are no recorded changes');
+  let missing = new WardenError('nothing-found', 'no store was given, so there is no change log');
   if (hasStores(loaded))
     try {
       return await withRecordedSince(invocation, wanted, async (open) => {
@@ -26,19 +26,19 @@ export async function changesSummary(invocation: Invocation, wanted: WantedChang
     } catch (thrown) {
       context.signal.throwIfAborted();
       const error = asError(thrown);
-      // The live keys must not hide a wrong flag.
+      // Falling back to the live keys must not hide a usage error.
       if (areRecorded || !(error instanceof WardenError) || error.code === 'usage') throw error;
       missing = error;
     }
   if (wanted.sinceMs !== undefined)
-    throw new WardenError(missing.code, `--since needs recorded changes: ${missing.message}`, {
-      hint: `${hasStores(loaded) ? 'the daemon records them if `changes.keep` is set' : 'name their store with --from'}; without --since, the live keys tell how often they were written`,
+    throw new WardenError(missing.code, `--since requires the change log: ${missing.message}`, {
+      hint: `${hasStores(loaded) ? 'the daemon records the change log if `changes.keep` is set' : 'specify the store of the change log with --from'}; without --since, the summary shows how often each live key was written`,
       cause: missing,
     });
-  // Without endpoints, there are no live keys to announce.
+  // This throws if there are no endpoints, before the note announces a fallback that cannot work.
   chosenCluster(loaded);
-  // No member may answer.
-  printNote(output, `${missing.message}; reading the live keys instead, which count all writes since each was created`);
+  // Print the note first, because the cluster may be unreachable.
+  printNote(output, `${missing.message}; reading the live keys instead, which counts all writes since each key was created`);
   return (await import('./living-summary.ts')).livingSummary(invocation, wanted.target, options);
 }
 
@@ -78,14 +78,14 @@ async function recordedAnswer(
       leftText(rows.length - shown.length),
       total.writes === 0
         ? 'no writes'
-        : `${count(total.writes, 'write')} with ${formatBytes(total.bytes)}${period === undefined ? '' : `, from ${period.from} to ${period.to}`}; ${total.unchanged} changed nothing`,
+        : `${count(total.writes, 'write')} with ${formatBytes(total.bytes)}${period === undefined ? '' : `, from ${period.from} to ${period.to}`}; ${total.unchanged} left the value unchanged`,
       labelled('note', total.uncompared === 0 ? [] : [`${count(total.uncompared, 'write')} could not be compared: ${WHY_UNCOMPARED}`]),
     ],
   };
 }
 
 const PROGRESS_EVERY = 20_000;
-const WHY_UNCOMPARED = 'the value before was not recorded, or Kubernetes encrypts it';
+const WHY_UNCOMPARED = 'the previous value is not in the change log, or Kubernetes encrypts it';
 
 const WRITTEN: readonly Column<WrittenBy>[] = [
   { title: 'WRITES', type: 'number', value: 'writes' },

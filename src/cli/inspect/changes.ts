@@ -42,14 +42,14 @@ export async function changes(invocation: Invocation): Promise<Answer> {
     const which = target.certain || prefix.length === 0 ? '' : ` of keys with the prefix ${displayKey(prefix)}`;
     printNote(output, `${count(found, 'change')}${which}`);
     if (found === 0 && !target.certain && target.selection !== undefined)
-      printNote(output, 'for an object of Kubernetes, add its namespace with -n, or -A');
+      printNote(output, 'for a Kubernetes object, add its namespace with -n, or use -A');
     return {};
   });
 }
 
 const BATCH_CHARACTERS = 64 * 2 ** 10;
 
-/** There can be millions of changes, and one system call for each would take most of the time. */
+/** Buffers the output. There can be millions of changes, and one system call per change would dominate the run time. */
 function inBatches(output: Output): Output & { readonly flush: () => Promise<void> } {
   let waiting = '';
   async function flush(): Promise<void> {
@@ -70,7 +70,7 @@ function inBatches(output: Output): Output & { readonly flush: () => Promise<voi
 type Row = ReturnType<typeof rowOf>;
 type DatedRow = Row & { readonly time: string | undefined };
 
-/** Only what is shown, because the record is a view. */
+/** Copies only the fields that are shown, because the record is a view into a shared buffer. */
 function rowOf({ main, tombstone }: Revision, record: KeyValue, options: Invocation['options']) {
   const key = Buffer.from(record.key);
   const common = { key, revision: main };

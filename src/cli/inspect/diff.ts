@@ -38,10 +38,10 @@ interface Side {
   readonly keys: DiffSide;
   readonly name: string;
   readonly revision: bigint;
-  /** Hex; undefined for a file. */
+  /** The cluster ID in hex, or undefined for a file. */
   readonly clusterId: string | undefined;
   readonly json: Record<string, unknown>;
-  /** A backup or a file, or the running cluster. */
+  /** The opened backup or file, or the configuration of the running cluster. */
   readonly from: Opened | ClusterConfig;
 }
 
@@ -49,12 +49,12 @@ export async function diff(invocation: Invocation): Promise<Answer> {
   const [one = '', other = '', ...words] = invocation.arguments;
   if (one === LIVE && other === LIVE) throw usageError('the cluster cannot be compared with itself', 'etcd-warden diff latest live');
   const target = targetOf(invocation, words);
-  // The whole of both sides, unless the words can only be the beginning of a key.
+  // Both sides are read in full, unless the arguments can only be a key prefix.
   const range = target.selection === undefined ? prefixRange(target.key!) : {};
   const references = [one, other].filter((reference) => reference !== LIVE);
   const times = [...listOption(invocation, 'at')];
   if (times.length > references.filter((reference) => reference === 'latest').length)
-    throw usageError('--at needs `latest` as the backup', 'etcd-warden diff latest live --at TIME');
+    throw usageError('--at requires `latest` as the backup', 'etcd-warden diff latest live --at TIME');
   const [oneAt, otherAt] = [one, other].map((reference) => (reference === 'latest' ? times.shift() : undefined));
   return withSources(invocation, references, (sources) =>
     withSide(invocation, sources, { reference: one, at: oneAt }, range, (before) =>
@@ -90,7 +90,7 @@ async function withSide<Result>(
   const { LiveRange } = await import('../../etcd/live-range.ts');
   const live = new LiveRange(accessOf(cluster));
   try {
-    context.progress({ step: 'read', message: 'asking the cluster' });
+    context.progress({ step: 'read', message: 'querying the cluster' });
     const { clusterId, revision } = await live.pin(range, context.signal);
     return await work({ keys: liveSide(live), name: LIVE, revision, clusterId: hex(clusterId), json: liveJson(revision), from: cluster });
   } finally {
@@ -102,10 +102,10 @@ function settingsOf({ loaded }: Invocation, { cluster }: Sources): ClusterConfig
   return cluster === undefined ? undefined : clusterSettings(loaded, cluster);
 }
 
-/** Recognizes keys of etcd-warden, which are not compared; undefined if the prefix asks for them. */
+/** Returns a predicate for etcd-warden's own keys, which are not compared, or undefined if the prefix selects those keys. */
 function ownIn(invocation: Invocation, sources: Sources, { from }: KeyRange): ((key: Buffer) => boolean) | undefined {
   const settings = settingsOf(invocation, sources);
-  // Files do not tell their cluster.
+  // A file does not identify its cluster.
   const clusters = settings === undefined ? Object.values(invocation.context.config.clusters) : [settings];
   if (clusters.some(({ keyPrefix }) => from?.subarray(0, keyPrefix.length).equals(Buffer.from(keyPrefix)) === true)) return undefined;
   const own = clusters.map(({ keyPrefix }) => ownKeys(keyPrefix));
@@ -113,8 +113,8 @@ function ownIn(invocation: Invocation, sources: Sources, { from }: KeyRange): ((
 }
 
 /**
- * Whether equal revisions mean equal values, so that the values need not be read. After a restore,
- * the cluster can use the same revisions again for other data.
+ * Checks whether equal revisions imply equal values, so that the values need not be read. After a restore, the cluster
+ * can reuse revision numbers for different data.
  */
 async function haveSameHistory(before: Side, after: Side, signal: AbortSignal): Promise<boolean> {
   const [backup, live] = 'snapshot' in before.from ? [before, after] : [after, before];
@@ -150,7 +150,7 @@ async function compare(
   async function* found(): AsyncGenerator<Difference, void, undefined> {
     for (const range of ranges) yield* differences(before.keys, after.keys, { range, own: ownIn(range), sameHistory, signal, counts });
   }
-  /** Values that are shown whole need no fields. */
+  /** Changed fields are not listed if the complete values are shown. */
   const fields = kubernetes && options['values'] !== true;
   const exitCode = (): number => (options['exitCode'] === true && counts.added + counts.removed + counts.changed > 0 ? 1 : 0);
   if (json) {
@@ -196,7 +196,7 @@ function differenceLine({ kind, key, before, after }: Difference): string {
   return `${MARKS[kind]} ${displayKey(key)}  ${texts.join(' -> ')}`;
 }
 
-/** Compares the values as they are shown, so that masked parts stay masked. */
+/** Compares the values as they are displayed, so that masked parts stay masked. */
 async function valueLines(invocation: Invocation, { kind, key, before, after }: Difference): Promise<string[]> {
   const [old, next] = [await shownOf(invocation, key, before), await shownOf(invocation, key, after)];
   const lines = unifiedLines(old?.shown.lines ?? [], next?.shown.lines ?? []);
@@ -210,20 +210,20 @@ async function shownOf(
   side: SideKey | undefined,
 ): Promise<{ readonly value: Buffer; readonly shown: ShownValue } | undefined> {
   if (side === undefined) return undefined;
-  // A copy, because reading the other side can overwrite the shared cache.
+  // Copy the value, because reading the other side can overwrite the shared cache.
   const value = Buffer.from(await side.value(context.signal));
   const objects = mayBeObject(value) ? await import('../../inspect/objects/reader.ts') : undefined;
   return { value, shown: showValue(key, value, { showSecrets: options['showSecrets'] === true, full: options['full'] === true, objects }) };
 }
 
-/** Longer values are cut without --full. */
+/** Longer values are truncated unless --full is given. */
 const FIELD_CHARACTERS = 100;
 
 async function fieldLines(invocation: Invocation, difference: Difference): Promise<string[]> {
   if (difference.kind !== 'changed') return [];
   const found = await fieldsOf(invocation, difference);
-  if (found === undefined) return ['    (not readable as an object of Kubernetes; --values shows more)'];
-  if (found.fields.length === 0) return ['    (only fields that every write changes)'];
+  if (found === undefined) return ['    (not readable as a Kubernetes object; --values shows more)'];
+  if (found.fields.length === 0) return ['    (only fields that change on every write)'];
   const text = (value: Json | undefined): string => {
     if (value === undefined) return '-';
     if (found.masked) return '(masked)';
@@ -241,7 +241,7 @@ async function fieldsJson(invocation: Invocation, difference: Difference): Promi
   );
 }
 
-/** @returns undefined if a value is no readable object */
+/** @returns undefined if either value is not a readable Kubernetes object */
 async function fieldsOf(
   { options, context }: Invocation,
   { key, before, after }: Extract<Difference, { readonly kind: 'changed' }>,
@@ -273,7 +273,7 @@ async function sideJson(invocation: Invocation, key: Buffer, side: SideKey | und
 }
 
 function countsText({ added, removed, changed, rewritten, same, own }: DiffCounts): string {
-  const again = rewritten === 0 ? '' : `, ${rewritten} written again with the same value`;
-  const hidden = own === 0 ? '' : own === 1 ? '; 1 key of etcd-warden is not shown' : `; ${own} keys of etcd-warden are not shown`;
-  return `${added} added, ${removed} removed, ${changed} changed${again}, ${same} the same${hidden}`;
+  const again = rewritten === 0 ? '' : `, ${rewritten} rewritten with the same value`;
+  const hidden = own === 0 ? '' : own === 1 ? '; 1 etcd-warden key is not shown' : `; ${own} etcd-warden keys are not shown`;
+  return `${added} added, ${removed} removed, ${changed} changed${again}, ${same} unchanged${hidden}`;
 }

@@ -34,16 +34,16 @@ export async function get(invocation: Invocation): Promise<Answer> {
   const words = args.slice(1);
   if (words.length === 0 && options['namespace'] === undefined && options['allNamespaces'] !== true)
     throw usageError(
-      `no key and no object was named: ${args[0]} counts as the backup`,
+      `no key or object was specified: ${args[0]} is interpreted as the backup`,
       args[0]?.startsWith('/') === true
         ? command('etcd-warden', 'get', 'latest', args[0])
         : 'etcd-warden get latest deployment/web -n shop',
     );
   const target = targetOf(invocation, words);
-  if (options['putPrefix'] === true && target.certain) throw usageError('--put-prefix needs the beginning of a key');
+  if (options['putPrefix'] === true && target.certain) throw usageError('--put-prefix requires a key prefix');
   if (args[0] === LIVE) {
     if (!put) return getLive(invocation, target);
-    throw usageError('--put needs a backup, not the running cluster', 'etcd-warden get latest KEY --put');
+    throw usageError('--put requires a backup, not the running cluster', 'etcd-warden get latest KEY --put');
   }
   return inspect(invocation, async (opened, sources) => {
     const { directory, snapshot, held } = opened;
@@ -51,7 +51,7 @@ export async function get(invocation: Invocation): Promise<Answer> {
     const side = snapshotSide(directory, at);
     const { putPrefix } = options;
     if (target.selection !== undefined && putPrefix !== true) directory.expect?.({});
-    context.progress({ step: 'find', message: `looking for ${displayKey(Buffer.from(words.join(' ')))}` });
+    context.progress({ step: 'find', message: `searching for ${displayKey(Buffer.from(words.join(' ')))}` });
     const located = putPrefix === true ? { key: target.key! } : await locate(target, side, snapshot.name, signal);
     const { key } = located;
     if (key === undefined) return put ? refuseList('put') : listAnswer(invocation, located.selection, side, snapshot.name);
@@ -83,7 +83,7 @@ export async function get(invocation: Invocation): Promise<Answer> {
       modRevision: revision.main,
       at,
       source: snapshotJson(opened),
-      range: `${snapshot.name} holds ${held.first} to ${held.last}`,
+      range: `${snapshot.name} contains revisions ${held.first} to ${held.last}`,
     });
   });
 }
@@ -105,11 +105,11 @@ interface FoundKey {
   /** The requested revision. */
   readonly at: bigint;
   readonly source: Record<string, unknown>;
-  /** Where and at which revisions the key can be read. */
+  /** Describes the source and the revisions at which the key can be read. */
   readonly range: string;
 }
 
-/** @throws WardenError `nothing-found`, `revision-compacted`, and why the cluster cannot be asked */
+/** @throws WardenError `nothing-found`, `revision-compacted`, or the error of a failed request to the cluster */
 async function getLive(invocation: Invocation, target: Target): Promise<Answer> {
   const { loaded, context, options } = invocation;
   const { signal, config } = context;
@@ -138,7 +138,7 @@ async function getLive(invocation: Invocation, target: Target): Promise<Answer> 
     throw (
       (await missingObject(located, side, source, signal)) ??
       new WardenError('nothing-found', `the cluster has no key ${displayKey(key)}${asked === undefined ? '' : ` at revision ${asked}`}`, {
-        hint: `a backup may have it: ${command('etcd-warden', 'get', 'latest', ...words)}`,
+        hint: `a backup may contain it: ${command('etcd-warden', 'get', 'latest', ...words)}`,
       })
     );
   } catch (thrown) {
@@ -146,8 +146,8 @@ async function getLive(invocation: Invocation, target: Target): Promise<Answer> 
     if (!(cause instanceof WardenError) || asked === undefined) throw cause;
     if (cause.code === 'revision-future') throw new WardenError('usage', `the cluster has not reached revision ${asked} yet`, { cause });
     if (cause.code !== 'revision-compacted') throw cause;
-    const hint = `a backup may have it: ${command('etcd-warden', 'get', 'latest', ...words, '--revision', String(asked))}`;
-    throw new WardenError(cause.code, `revision ${asked} is compacted in the running cluster`, { hint, cause });
+    const hint = `a backup may contain it: ${command('etcd-warden', 'get', 'latest', ...words, '--revision', String(asked))}`;
+    throw new WardenError(cause.code, `revision ${asked} has been compacted in the running cluster`, { hint, cause });
   } finally {
     live.close();
   }
@@ -172,13 +172,13 @@ async function listAnswer(invocation: Invocation, selection: ObjectSelection, si
   }
   if (printed === 0)
     throw new WardenError('nothing-found', `${source} has no such objects${placeOf(selection)}`, {
-      hint: selection.namespace === undefined ? 'older backups may have them: `etcd-warden list`' : 'to search all namespaces, add -A',
+      hint: selection.namespace === undefined ? 'older backups may contain them: `etcd-warden list`' : 'to search all namespaces, add -A',
     });
   return {};
 }
 
 function placeOf({ namespace }: ObjectSelection): string {
-  return namespace === undefined ? '' : ` in the namespace ${namespace}`;
+  return namespace === undefined ? '' : ` in namespace ${namespace}`;
 }
 
 function refuseList(action: 'put' | 'show'): never {
@@ -186,7 +186,7 @@ function refuseList(action: 'put' | 'show'): never {
     `the command can ${action} only one object, such as deployment/web`,
     action === 'show'
       ? 'add --yaml for all of them, or list them with `etcd-warden keys latest`'
-      : 'print them with --yaml, and use kubectl apply --server-side -f -',
+      : 'print them with --yaml, and pipe the output to kubectl apply --server-side -f -',
   );
 }
 
@@ -198,7 +198,7 @@ async function keyAnswer({ options, output }: Invocation, found: FoundKey): Prom
       throw new WardenError('refused', `${displayKey(key)} is a secret`, { hint: 'add --show-secrets to print it' });
     if (output.terminal && !isHarmless(value))
       throw new WardenError('refused', 'the value contains terminal control characters', {
-        hint: 'redirect it to a file, or leave out --raw',
+        hint: 'redirect the output to a file, or omit --raw',
       });
     await output.write(value);
     return {};
@@ -239,7 +239,7 @@ async function keyAnswer({ options, output }: Invocation, found: FoundKey): Prom
   };
 }
 
-/** The error for a key that did not exist at this revision. Its hint says what is known. */
+/** Builds the error for a key that does not exist at this revision. The hint reports what is known about the key. */
 export async function notFound(
   { directory, snapshot, held, indexed }: Opened,
   key: Buffer,
@@ -253,7 +253,9 @@ export async function notFound(
     const before = change.main - 1n;
     const readable = before >= held.first && liveAt(entry!, before) !== undefined;
     return new WardenError('nothing-found', `${name} was deleted at revision ${change.main}`, {
-      hint: readable ? `to see the last value, add --revision ${before}` : 'an older backup may have it: etcd-warden history ID KEY --all',
+      hint: readable
+        ? `to see the last value, add --revision ${before}`
+        : 'an older backup may contain it: etcd-warden history ID KEY --all',
     });
   }
   const first = entry?.revisions.find(({ tombstone }) => !tombstone);
@@ -261,14 +263,14 @@ export async function notFound(
     return new WardenError('nothing-found', `${name} did not exist yet at revision ${at} of ${snapshot.name}`, {
       hint: `it was created at revision ${first.createRevision}`,
     });
-  // Without an index, the search would read the whole file again.
+  // Without an index, the search would re-read the entire file.
   const similar = indexed ? await similarKeys(directory, key, at, signal) : [];
   return new WardenError('nothing-found', `${snapshot.name} has no key ${name}`, {
     hint:
       similar.length === 0
-        ? 'list the keys with `etcd-warden keys latest`; those of Kubernetes begin with /registry/, in OpenShift with /kubernetes.io/'
+        ? 'list the keys with `etcd-warden keys latest`; Kubernetes keys start with /registry/, or with /kubernetes.io/ on OpenShift'
         : similar.every((one) => one.subarray(0, key.length).equals(key))
-          ? `there are keys that begin with it: \`${command('etcd-warden', 'keys', snapshot.name, key.toString())}\` lists them`
+          ? `there are keys with this prefix: \`${command('etcd-warden', 'keys', snapshot.name, key.toString())}\` lists them`
           : `similar keys: ${similar.map(displayKey).join(', ')}`,
   });
 }

@@ -17,7 +17,7 @@ import { locateOne, missingObject, targetOf } from './objects.ts';
 import { keyJson, leaseJson, type Opened, snapshotJson, type Sources, withSnapshot } from './shared.ts';
 
 const PREVIEW_CHARACTERS = 60;
-/** Stands for the recorded changes among the names of backups. */
+/** Represents the change log in a list of backup names. */
 const RECORDED = 'changes';
 
 export async function history(invocation: Invocation): Promise<Answer> {
@@ -36,7 +36,7 @@ export async function history(invocation: Invocation): Promise<Answer> {
     const previews = new Map<string, string>();
 
     async function search({ snapshot, directory }: Opened): Promise<void> {
-      progress({ step: 'find', message: `looking for ${displayKey(key)} in ${snapshot.name}` });
+      progress({ step: 'find', message: `searching for ${displayKey(key)} in ${snapshot.name}` });
       const entry = await directory.find(key, signal);
       if (entry === undefined) return;
       known.push({ name: snapshot.name, entry });
@@ -50,13 +50,13 @@ export async function history(invocation: Invocation): Promise<Answer> {
       }
     }
 
-    /** @returns the times around each change */
+    /** @returns the time marks before and after each change */
     async function searchChanges(): Promise<RevisionMark[]> {
       const { changeStores: stores, cluster = '', identities } = sources;
       const { segments } = await readStoredChanges(stores, cluster, signal);
       const own = segments.filter(({ lineage }) => lineage === backup?.manifest.lineage);
       if (own.length === 0) return [];
-      progress({ step: 'find', message: `looking for ${displayKey(key)} in recorded changes` });
+      progress({ step: 'find', message: `searching for ${displayKey(key)} in the change log` });
       const found = await changesOfKey(key, own, { stores, identities, signal, note: (sentence) => printNote(output, sentence) }, (value) =>
         values ? previewValue(key, value, { showSecrets: options['showSecrets'] === true, length: PREVIEW_CHARACTERS }) : undefined,
       );
@@ -67,7 +67,7 @@ export async function history(invocation: Invocation): Promise<Answer> {
 
     await search(opened);
     const { backup } = opened.snapshot;
-    if (all && backup === undefined) throw usageError('--all needs a backup in a store, not a file', 'use an id, or `latest`');
+    if (all && backup === undefined) throw usageError('--all requires a backup in a store, not a file', 'use a backup ID or `latest`');
     for (const { id } of all ? sameHistory(sources, backup) : []) {
       if (id === backup?.id) continue;
       try {
@@ -87,23 +87,23 @@ export async function history(invocation: Invocation): Promise<Answer> {
         signal.throwIfAborted();
         const { code, message } = errorDetails(thrown);
         skipped.push({ id: RECORDED, code, message });
-        printNote(output, `recorded changes were skipped: ${message}`);
+        printNote(output, `the change log was skipped: ${message}`);
       }
     }
     const former = all ? formerBackup(sources, backup) : undefined;
     if (former !== undefined && known.length > 0)
       printNote(
         output,
-        `this is the history since the cluster was restored or rebuilt; use ${former.id} in place of ${backup?.id} for the one before`,
+        `this is the history since the cluster was restored or rebuilt; use ${former.id} instead of ${backup?.id} for the earlier history`,
       );
     if (known.length === 0) {
       const missing =
         (await missingObject(located, side, opened.snapshot.name, signal)) ?? (await notFound(opened, key, undefined, held.last, signal));
       throw all ? withFormerHistory(missing, sources, backup) : missing;
     }
-    // Ids sort by time.
+    // Backup IDs sort chronologically.
     known.sort((a, b) => (a.name < b.name ? -1 : 1));
-    // Each backup recorded revisions with their times, which narrow down the time of a change.
+    // Each backup records revisions with timestamps, which narrow down the time of a change.
     const rows = mergeHistory(known, marks).map((line) => ({
       ...rowOf(line),
       ...(values ? { preview: previews.get(idOf(line.revision)) } : {}),
@@ -123,7 +123,10 @@ function sameHistory({ catalog }: Sources, backup: Backup | undefined): readonly
   return catalog?.backups.filter(({ manifest }) => manifest.lineage === backup?.manifest.lineage) ?? [];
 }
 
-/** Revisions of a cluster before it was restored or rebuilt say nothing about those of today, so they are not in the same table. */
+/**
+ * Finds the last backup before the cluster was restored or rebuilt. Its revisions are unrelated to the current ones, so
+ * they are not shown in the same table.
+ */
 function formerBackup({ catalog }: Sources, backup: Backup | undefined): Backup | undefined {
   return catalog?.backups.findLast(
     (other) => other.manifest.lineage !== backup?.manifest.lineage && !isImported(other) && other.timeMs < (backup?.timeMs ?? Infinity),
@@ -133,13 +136,13 @@ function formerBackup({ catalog }: Sources, backup: Backup | undefined): Backup 
 function withFormerHistory(missing: WardenError, sources: Sources, backup: Backup | undefined): WardenError {
   const former = formerBackup(sources, backup);
   if (former === undefined) return missing;
-  const hint = `backups from before the cluster was restored or rebuilt may have it: use ${former.id} in place of ${backup?.id ?? 'latest'}`;
+  const hint = `backups from before the cluster was restored or rebuilt may contain it: use ${former.id} instead of ${backup?.id ?? 'latest'}`;
   return new WardenError(missing.code, missing.message, { hint, cause: missing });
 }
 
 type Row = ReturnType<typeof rowOf>;
 
-/** Fields of docs/json.md, and rows of the table. */
+/** Builds a table row, whose fields are also the JSON fields in docs/json.md. */
 function rowOf({ revision, when, heldBy }: HistoryLine) {
   const put = revision.tombstone ? undefined : revision;
   return {

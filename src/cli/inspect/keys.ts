@@ -44,15 +44,15 @@ export async function keys(invocation: Invocation): Promise<Answer> {
 
 type Row = ReturnType<typeof rowOf>;
 
-/** Fields of docs/json.md, and rows of the table. */
+/** Builds a table row, whose fields are also the JSON fields in docs/json.md. */
 function rowOf(key: Buffer, { createRevision, main: modRevision, version, valueBytes, lease }: KeyRevision) {
   return { key, createRevision, modRevision, version, valueBytes, lease: leaseJson(lease) };
 }
 
-/** There may be millions of keys, so each is printed when it is read. */
+/** There can be millions of keys, so each key is printed as soon as it is read. */
 async function list(invocation: Invocation, opened: Opened, { prefix, ranges, revision: at, limit }: Wanted): Promise<Answer> {
   const { output, json, context, options } = invocation;
-  const placeText = typeof options['namespace'] === 'string' ? ` in the namespace ${options['namespace']}` : '';
+  const placeText = typeof options['namespace'] === 'string' ? ` in namespace ${options['namespace']}` : '';
   let found = 0;
   let more = false;
   async function* rows(): AsyncGenerator<Row, void, undefined> {
@@ -129,11 +129,11 @@ async function summaryAnswer(
     },
     text: [
       table(sizeColumns(liveBytes + historyBytes), shown),
-      left > 0 && `(${left} smaller ones are not shown)`,
+      left > 0 && `(${left} smaller prefixes are not shown)`,
       `${live} keys with ${formatBytes(liveBytes)}, and ${formatBytes(historyBytes)} of history in ${historyRecords} records, at revision ${revision}`,
-      // A person who looks for the cause of NOSPACE must not delete the wrong keys.
+      // An operator who is investigating NOSPACE must not delete the wrong keys because of stale data.
       takenMs !== undefined &&
-        `note: the backup was taken ${formatDurationShort(Math.max(0, context.now().getTime() - takenMs))} ago; keys that were written since are missing here`,
+        `note: the backup was taken ${formatDurationShort(Math.max(0, context.now().getTime() - takenMs))} ago; keys written since then are not included`,
     ],
   };
 }
@@ -151,7 +151,7 @@ function sizeColumns(all: number): readonly Column<PrefixSize>[] {
     {
       title: 'PREFIX',
       wrap: true,
-      value: ({ prefix }) => (prefix === undefined ? '(many small ones)' : prefix.length === 0 ? '(no separator)' : displayKey(prefix)),
+      value: ({ prefix }) => (prefix === undefined ? '(many small prefixes)' : prefix.length === 0 ? '(no separator)' : displayKey(prefix)),
     },
   ];
 }

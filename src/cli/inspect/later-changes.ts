@@ -1,6 +1,6 @@
 /**
- * What recorded changes tell beyond a backup: a value from the newest backup can be older than the one that was lost, and etcd
- * forgets old deletions.
+ * Uses the change log to supplement a backup: the value in the newest backup can be older than the lost value, and etcd
+ * discards old deletions when it compacts.
  */
 import { datedChanges } from '../../changes/dated.ts';
 import type { ReadSegmentOptions } from '../../changes/read.ts';
@@ -20,9 +20,10 @@ import type { Invocation } from '../verb.ts';
 import type { Opened, Sources } from './shared.ts';
 
 /**
- * For a key that the backup lacks, and for keys that are put back: names the command for the last recorded values, or for those
- * before a deletion. Only `latest` and a time leave the choice of the data to etcd-warden.
- * @param prefix all keys that begin with `key` are put back
+ * Suggests the command that reads the last values in the change log, or the values before a deletion. This applies to a
+ * key that is missing from the backup and to keys that are written back. It applies only to `latest` and to a time,
+ * because only these let etcd-warden choose the data.
+ * @param prefix whether all keys that start with `key` are written back
  */
 export async function noteNewerValue(
   invocation: Invocation,
@@ -43,7 +44,7 @@ export async function noteNewerValue(
   const { segments } = await readStoredChanges(stores, cluster, signal);
   const later = segments.filter(({ lineage, last }) => lineage === backup.manifest.lineage && last > own);
   if (later.length === 0 && deletions.isEmpty) return;
-  context.progress({ step: 'find', message: `looking for ${displayKey(key)} in recorded changes` });
+  context.progress({ step: 'find', message: `searching for ${displayKey(key)} in the change log` });
   const note = (sentence: string): void => printNote(output, sentence);
   const untilMs = isTime ? askedMs(reference, context.now()) : Infinity;
   const newest = await lastValue({ key, prefix, after: own, untilMs }, later, { stores, identities, signal, note }, deletions);
@@ -54,21 +55,21 @@ export async function noteNewerValue(
   if (undone !== undefined) note(undoText(undone, commandFor('--revision', String(undone.revision))));
   else if (newest !== undefined)
     note(
-      `${prefix ? 'newer values are' : 'a newer value is'} recorded: \`${commandFor(...(isTime ? ['--at', reference] : ['--revision', String(newest)]))}\``,
+      `${prefix ? 'newer values are' : 'a newer value is'} in the change log: \`${commandFor(...(isTime ? ['--at', reference] : ['--revision', String(newest)]))}\``,
     );
   else if (deletions.isUnclear && !isTime) note(whenDeleted(key));
 }
 
-/** The general hint, for keys whose deletion cannot be named. */
+/** Returns the generic hint for keys whose deletion revision is unknown. */
 export function whenDeleted(key: Buffer): string {
-  return `recorded changes show when keys were deleted: \`${command('etcd-warden', 'changes', '--since', '1d', key.toString())}\`. Then add the --revision before that`;
+  return `the change log shows when keys were deleted: \`${command('etcd-warden', 'changes', '--since', '1d', key.toString())}\`. Then add --revision with a revision before the deletion`;
 }
 
 function undoText({ revision, deletions }: Undone, line: string): string {
-  return `${count(deletions, 'key')} with this prefix ${deletions === 1 ? 'was' : 'were'} deleted after revision ${revision}. The data before that: \`${line}\``;
+  return `${count(deletions, 'key')} with this prefix ${deletions === 1 ? 'was' : 'were'} deleted after revision ${revision}. To get the data from before the deletion: \`${line}\``;
 }
 
-/** The hint for a prefix without keys at this revision. */
+/** Builds the hint for a prefix that has no keys at this revision. */
 export async function hintBeforeDeletion(
   invocation: Invocation,
   { key, at }: { readonly key: Buffer; readonly at: bigint },
@@ -79,7 +80,7 @@ export async function hintBeforeDeletion(
   return undone && undoText(undone, command('etcd-warden', 'get', ...words));
 }
 
-/** The error for a person who looks at a prefix whose keys were deleted. */
+/** Builds the error for a request for a prefix whose keys were deleted. */
 export async function deletedPrefix(
   invocation: Invocation,
   wanted: { readonly key: Buffer; readonly at: bigint },
@@ -91,7 +92,7 @@ export async function deletedPrefix(
     : new WardenError('nothing-found', `${snapshot.name} has no key ${displayKey(wanted.key)}`, { hint });
 }
 
-/** What was deleted of all keys with this prefix, as far as the backup has their history. */
+/** Collects the deletions of keys with this prefix, as far as the backup contains their history. */
 async function deletionsIn(directory: KeyDirectory, prefix: Buffer, until: bigint, signal: AbortSignal): Promise<DeletionSearch> {
   const range = prefixRange(prefix);
   directory.expect?.(range);
@@ -104,8 +105,9 @@ async function deletionsIn(directory: KeyDirectory, prefix: Buffer, until: bigin
 }
 
 /**
- * The error for a key whose deletion is recorded, while the data of the moment no longer mentions the key. This happens with the
- * time of a deletion if nothing was written after it, and the next backup followed a compaction.
+ * Builds the error for a key whose deletion is in the change log, although the data at that point in time no longer
+ * contains any trace of the key. This happens at the time of a deletion if nothing was written afterwards and the next
+ * backup followed a compaction.
  */
 export async function deletionRecorded(
   invocation: Invocation,
@@ -128,11 +130,11 @@ export async function deletionRecorded(
   for await (const { kept } of found) last = kept;
   if (last?.tombstone !== true) return undefined;
   return new WardenError('nothing-found', `${name} was deleted at revision ${last.main}`, {
-    hint: `its last value: \`${command('etcd-warden', 'get', 'latest', ...namedBy(invocation), '--revision', String(last.main - 1n))}\``,
+    hint: `to see the last value: \`${command('etcd-warden', 'get', 'latest', ...namedBy(invocation), '--revision', String(last.main - 1n))}\``,
   });
 }
 
-/** The key or object, as the command line names it. */
+/** Returns the arguments that name the key or object on the command line. */
 function namedBy(invocation: Invocation): readonly string[] {
   const namespace = textOption(invocation, 'namespace');
   return [...invocation.arguments.slice(1), ...(namespace === undefined ? [] : ['-n', namespace])];
@@ -146,8 +148,8 @@ interface Wanted {
 }
 
 /**
- * The revision of the last value. Deletions after it are what a person wants to undo.
- * @param deletions gets all changes that are found
+ * Finds the revision of the last value. Deletions after that revision are what the user wants to undo.
+ * @param deletions receives every change that is found
  */
 async function lastValue(
   { key, prefix, after, untilMs }: Wanted,

@@ -1,4 +1,4 @@
-/** Who wrote how much, as the live keys tell it. */
+/** Summarizes write volume by writer, based on the live keys. */
 import { formatBytes } from '../../config/units.ts';
 import { WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/access.ts';
@@ -22,10 +22,10 @@ import { leftText, originColumns, originJson } from './origins.ts';
 import { keyJson } from './shared.ts';
 import type { SummaryOptions } from './summary-options.ts';
 
-/** A person waits. Of larger clusters, the rest is estimated. */
+/** A user is waiting for the result. On larger clusters, whatever cannot be read in time is estimated. */
 const LIMITS: LiveLimits = { mostBytes: Infinity, mostMs: 60_000, prefixes: 5_000, estimateMs: 20_000 };
 
-/** @throws WardenError why the cluster cannot be asked */
+/** @throws WardenError if the cluster cannot be queried */
 export async function livingSummary(
   { loaded, context }: Invocation,
   target: Target,
@@ -34,7 +34,7 @@ export async function livingSummary(
   const { signal, logger, config, progress } = context;
   const access = accessOf(clusterOf(config, chosenCluster(loaded)));
   const [source] = chooseMembers(await lookAtCluster(access, { signal, logger }), 'follower');
-  if (source === undefined) throw new WardenError('unreachable', `no member of ${access.name} answers`);
+  if (source === undefined) throw new WardenError('unreachable', `no member of ${access.name} responds`);
   const { endpoint, name } = source.status;
   progress({ step: 'read', message: `reading the live keys of ${name || endpoint}` });
   const levels = { depth, separator: Buffer.from(separator) };
@@ -61,14 +61,14 @@ export async function livingSummary(
       leftText(rows.length - shown.length),
       `${count(total.keys, 'key')} with ${formatBytes(total.bytes)}, written ${times(total.writes)}`,
       labelled('note', [
-        ...(amount.whole ? [] : ['there is more data than could be read in time, so these are estimates from a few keys of each prefix']),
-        ...(amount.missed === 0 ? [] : [`${count(amount.missed, 'key')} at the end are missing here: name a prefix`]),
+        ...(amount.whole ? [] : ['not all data could be read in time, so these numbers are estimated from a few keys of each prefix']),
+        ...(amount.missed === 0 ? [] : [`${count(amount.missed, 'key')} at the end of the range could not be included: specify a prefix`]),
       ]),
     ],
   };
 }
 
-/** Names of Kubernetes need a look at the keys. */
+/** Kubernetes names can be resolved to key ranges only by reading keys from the cluster. */
 async function rangesIn(access: ClusterAccess, target: Target, signal: AbortSignal): Promise<readonly KeyRange[]> {
   if (!target.certain) return [prefixRange(target.key ?? Buffer.alloc(0))];
   const live = new LiveRange(access);

@@ -1,4 +1,4 @@
-/** Opens the data of a moment between two backups, for verbs that look inside. */
+/** Opens the data at a point in time between two backups, for the commands that inspect data. */
 import { findBackup } from '../../catalog/find.ts';
 import { isFileReference } from '../../inspect/open.ts';
 import { command } from '../../quote.ts';
@@ -8,7 +8,7 @@ import { selectorFor, type MomentSelector } from '../restore/moment-selector.ts'
 import type { Answer, Invocation } from '../verb.ts';
 import { isPut, type Opened, type Sources, withSnapshot, withSources } from './shared.ts';
 
-/** The snapshot of the first argument, or the moment of `--at` or `--revision`. */
+/** Opens the snapshot named by the first argument, or the point in time given by `--at` or `--revision`. */
 export async function inspect(invocation: Invocation, work: (opened: Opened, sources: Sources) => Promise<Answer>): Promise<Answer> {
   const [reference = ''] = invocation.arguments;
   const selection = { at: textOption(invocation, 'at'), revision: revisionOption(invocation) };
@@ -17,7 +17,7 @@ export async function inspect(invocation: Invocation, work: (opened: Opened, sou
   );
 }
 
-/** @param reference the named backup, which is opened if there is no selection */
+/** @param reference the backup to open if no point in time is selected */
 export async function withMoment<Result>(
   invocation: Invocation,
   sources: Sources,
@@ -27,7 +27,7 @@ export async function withMoment<Result>(
 ): Promise<Result> {
   const { catalog, stores, changeStores, identities, cluster } = sources;
   const selector = selectorFor(reference, selection, catalog);
-  // A part of a backup has no checksum of its own. So what goes to a cluster comes from a backup that was read as a whole.
+  // A part of a backup has no checksum of its own, so data that is written to a cluster must come from a backup that was read in full.
   const trust = isPut(invocation) && !isFileReference(reference) ? catalog?.trust : undefined;
   if ((selector === undefined && trust === undefined) || catalog === undefined || cluster === undefined)
     return withSnapshot(invocation, sources, reference, work);

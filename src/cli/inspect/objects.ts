@@ -1,4 +1,4 @@
-/** Objects of Kubernetes on the command line, named as in kubectl. */
+/** Resolves Kubernetes objects that are named on the command line in kubectl syntax. */
 import { asError, usageError, WardenError } from '../../errors.ts';
 import type { DiffSide } from '../../inspect/diff.ts';
 import { DEFAULT_NAMESPACE, type ObjectSelection, parseSelection } from '../../inspect/objects/selection.ts';
@@ -9,12 +9,12 @@ import { textOption } from '../options.ts';
 import type { Invocation } from '../verb.ts';
 import { keyArgument } from './shared.ts';
 
-/** What the words after the id mean. A key with exactly this name comes first. */
+/** The meaning of the arguments after the backup ID. A key with exactly this name takes precedence. */
 export interface Target {
   readonly key: Buffer | undefined;
-  /** Undefined if the words can only be a key. */
+  /** Undefined if the arguments can only be a key. */
   readonly selection: ObjectSelection | undefined;
-  /** The command line says that it means Kubernetes. */
+  /** Whether the command line unambiguously refers to Kubernetes objects. */
   readonly certain: boolean;
 }
 
@@ -27,17 +27,20 @@ export function targetOf(invocation: Invocation, words: readonly string[]): Targ
   const certain = namespace !== undefined || everywhere || words.length > 1;
   if (namespace !== undefined && everywhere) throw usageError('--namespace does not work with --all-namespaces');
   if (namespace !== undefined && !/^[\w.-]+$/u.test(namespace))
-    throw usageError(`${JSON.stringify(namespace)} cannot be a namespace`, 'etcd-warden keys latest -n kube-system');
-  if (options['base64Key'] === true && certain) throw usageError('--base64-key works only with a key, not with names of Kubernetes');
+    throw usageError(`${JSON.stringify(namespace)} is not a valid namespace`, 'etcd-warden keys latest -n kube-system');
+  if (options['base64Key'] === true && certain) throw usageError('--base64-key works only with a key, not with Kubernetes object names');
   const selection =
     options['base64Key'] === true ? undefined : parseSelection(words, everywhere ? undefined : (namespace ?? DEFAULT_NAMESPACE));
   if (selection === undefined && certain)
     throw usageError(
-      `${words.join(' ')} is not a name as in kubectl`,
-      'such as: deployment/web, deployment web, configmaps, or nothing for all',
+      `${words.join(' ')} is not a kubectl-style object name`,
+      'for example: deployment/web, deployment web, configmaps, or no name for all objects',
     );
   if (selection?.name !== undefined && everywhere)
-    throw usageError('--all-namespaces does not work with the name of one object', `name its namespace: ${words.join(' ')} -n NAMESPACE`);
+    throw usageError(
+      '--all-namespaces does not work with the name of a single object',
+      `specify its namespace: ${words.join(' ')} -n NAMESPACE`,
+    );
   const manifest = options['yaml'] === true || options['asStored'] === true;
   return {
     key: words.length === 1 ? keyArgument(invocation, words[0]) : undefined,
@@ -47,9 +50,9 @@ export function targetOf(invocation: Invocation, words: readonly string[]): Targ
 }
 
 export type Located =
-  /** Perhaps without a value. `object` is set if the key was found by a name of Kubernetes. */
+  /** A single key, which may not exist. `object` is set if the key was resolved from a Kubernetes name. */
   | { readonly key: Buffer; readonly object?: FoundObject; readonly selection?: ObjectSelection }
-  /** Several objects. */
+  /** A selection of several objects. */
   | { readonly key?: undefined; readonly selection: ObjectSelection };
 
 /** @param source name of the backup, the file or the cluster */
@@ -69,7 +72,7 @@ export async function locate({ key, selection, certain }: Target, side: DiffSide
   return { key };
 }
 
-/** @throws WardenError `usage` if the words name several objects */
+/** @throws WardenError `usage` if the arguments name several objects */
 export async function locateOne(
   target: Target,
   side: DiffSide,
@@ -78,7 +81,7 @@ export async function locateOne(
 ): Promise<Extract<Located, { readonly key: Buffer }>> {
   const located = await locate(target, side, source, signal);
   if (located.key !== undefined) return located;
-  throw usageError('the command needs the name of one object', 'such as: deployment/web -n shop');
+  throw usageError('the command requires the name of a single object', 'for example: deployment/web -n shop');
 }
 
 async function isKind({ kinds: [kind = ''] }: ObjectSelection, side: DiffSide, signal: AbortSignal): Promise<boolean> {
@@ -87,7 +90,7 @@ async function isKind({ kinds: [kind = ''] }: ObjectSelection, side: DiffSide, s
   return false;
 }
 
-/** The error for an object that is not in the data; undefined for other keys. */
+/** Builds the error for a Kubernetes object that is not in the data. Returns undefined for other keys. */
 export async function missingObject(
   located: Located,
   side: DiffSide,
@@ -100,8 +103,8 @@ export async function missingObject(
 }
 
 /**
- * The ranges of all keys that the words name: those with this beginning, or objects of Kubernetes.
- * @param sides one, or two that are compared
+ * Resolves the arguments to key ranges: either the keys with this prefix, or Kubernetes objects.
+ * @param sides one side, or the two sides of a comparison
  */
 export async function rangesOf(
   { key = Buffer.alloc(0), selection, certain }: Target,
@@ -130,7 +133,7 @@ export async function rangesOf(
       errors.push(error);
     }
   }
-  // One side can be older than all objects of this kind.
+  // One side can predate all objects of this kind.
   if (found.size > 0) return { ranges: [...found.values()].toSorted((a, b) => Buffer.compare(a.from!, b.from!)), kubernetes: true };
   if (certain) throw errors[0]!;
   return prefix;

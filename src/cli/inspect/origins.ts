@@ -1,4 +1,4 @@
-/** Shows where writes belong, for `changes --summary`. */
+/** Formats the origin of writes for `changes --summary`. */
 import { displayKey, safeLine } from '../../inspect/display/text.ts';
 import { displayPrefix } from '../../inspect/summary.ts';
 import type { Origin } from '../../writers/origin.ts';
@@ -7,7 +7,7 @@ import type { Column } from '../output/table.ts';
 import type { Text } from '../output/text.ts';
 import { keyJson } from './shared.ts';
 
-/** The last columns. */
+/** Returns the last columns of the table. */
 export function originColumns<Row extends { readonly origin: Origin | undefined }>(): readonly Column<Row>[] {
   return [
     { title: 'WRITER', value: ({ origin }) => (origin?.kind === undefined ? undefined : origin.writer && safeLine(origin.writer)) },
@@ -15,14 +15,14 @@ export function originColumns<Row extends { readonly origin: Origin | undefined 
   ];
 }
 
-/** Objects as the command takes them: `deployments.apps -n shop`. */
+/** Formats objects in the syntax that the command accepts: `deployments.apps -n shop`. */
 function keysText(origin: Origin | undefined): string {
   if (origin === undefined) return displayPrefix(undefined);
   if (origin.kind === undefined) return origin.prefix.length === 0 ? displayPrefix(origin.prefix) : displayKey(origin.prefix);
   return safeLine(`${origin.kind}${origin.namespace === '' ? '' : ` -n ${origin.namespace}`}`);
 }
 
-/** Fields of docs/json.md. */
+/** Returns the JSON fields that docs/json.md describes. */
 export function originJson(origin: Origin | undefined): Record<string, unknown> {
   const key = origin === undefined || origin.kind !== undefined ? { key: null, keyEncoding: null } : keyJson(origin.prefix);
   const { kind, namespace, writer } = origin?.kind === undefined ? NO_OBJECT : origin;
@@ -32,5 +32,5 @@ export function originJson(origin: Origin | undefined): Record<string, unknown> 
 const NO_OBJECT = { kind: undefined, namespace: undefined, writer: undefined };
 
 export function leftText(left: number): Text {
-  return left > 0 && `(${left} smaller ones are not shown)`;
+  return left > 0 && `(${left} smaller rows are not shown)`;
 }

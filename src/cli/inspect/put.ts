@@ -1,4 +1,4 @@
-/** The work of `get --put` and `--put-prefix`: writes keys of a backup to the running cluster. */
+/** Implements `get --put` and `--put-prefix`, which write keys from a backup to the running cluster. */
 import { seenOf } from '../../backup/generation.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { errorDetails, WardenError } from '../../errors.ts';
@@ -30,16 +30,16 @@ import { keyJson, leaseJson } from './shared.ts';
 interface PutTask {
   readonly snapshot: OpenedSnapshot;
   readonly directory: KeyDirectory;
-  /** With `prefix`, all keys that begin with it. */
+  /** If `prefix` is set, all keys that start with this key are written. */
   readonly key: Buffer;
   readonly prefix: boolean;
-  /** Revision in the backup. */
+  /** The revision to read from the backup. */
   readonly at: bigint;
 }
 
 const PREVIEW_CHARACTERS = 60;
 
-/** Throws only before the first key is written. Later failures are part of the answer. */
+/** Throws only before the first key is written. Later failures are reported in the result. */
 export async function putKeys(invocation: Invocation, task: PutTask): Promise<Answer> {
   const { options, context, loaded, json, output } = invocation;
   const { snapshot } = task;
@@ -49,13 +49,13 @@ export async function putKeys(invocation: Invocation, task: PutTask): Promise<An
   const cluster = clusterOf(context.config, chosenCluster(loaded));
   const access = accessOf(cluster);
   const refusals: WardenError[] = [];
-  /** With --dry-run, the other changes are still of interest. */
+  /** With --dry-run, a refusal is only collected, because the planned changes are still of interest. */
   const check = (refusal: WardenError | undefined): void => {
     if (refusal === undefined) return;
     if (!dryRun || refusal.code !== 'refused') throw refusal;
     refusals.push(refusal);
   };
-  progress({ step: 'status', message: 'asking the members of the running cluster' });
+  progress({ step: 'status', message: 'querying the members of the running cluster' });
   const view = await lookAtCluster(access, { signal, logger });
   check(clusterProblem(view, snapshot.backup, permissions));
   const client = new KeysClient(access);
@@ -93,7 +93,7 @@ export async function putKeys(invocation: Invocation, task: PutTask): Promise<An
     });
     const { puts, stopped } = executed;
     const done = countOf(puts, 'put', 'already-there');
-    // If nothing was written, the reason says more than "partial".
+    // If nothing was written, the exit code of the error is more informative than "partial".
     const unchanged = done === 0 && countOf(puts, 'conflict') === 0;
     const failed = stopped !== undefined && (unchanged || stopped.code === 'interrupted') ? stopped.exitCode : 3;
     return {
@@ -106,7 +106,7 @@ export async function putKeys(invocation: Invocation, task: PutTask): Promise<An
   }
 }
 
-/** Different cluster ids already say enough. */
+/** Skips the comparison if the cluster IDs differ, which is already conclusive. */
 async function sameAsBackedUp(
   live: KeysClient,
   { keyPrefix }: ClusterConfig,
@@ -150,7 +150,7 @@ async function planned(
   });
   if (plan.changes.length + plan.same > 0) return plan;
   if (plan.own > 0)
-    throw new WardenError('refused', `${displayKey(key)} belongs to etcd-warden, and its old value would be wrong now`, {
+    throw new WardenError('refused', `${displayKey(key)} belongs to etcd-warden, and its old value is no longer valid`, {
       hint: 'the cluster does not need this key',
     });
   const { hintBeforeDeletion, whenDeleted } = await import('./later-changes.ts');
@@ -166,16 +166,16 @@ async function planned(
 
 interface Result {
   readonly plan: PutPlan;
-  /** Id of the backup, or path of the file. */
+  /** The backup ID or the file path. */
   readonly from: string;
-  /** Hex. */
+  /** The cluster ID in hex. */
   readonly clusterId: string;
   readonly warnings: readonly string[];
 }
 
 type Row = ReturnType<typeof rowOf>;
 
-/** Fields of docs/json.md, and rows of the table. */
+/** Builds a table row, whose fields are also the JSON fields in docs/json.md. */
 function rowOf(change: Change, put?: Put) {
   const { entry, revision, preview } = change;
   const live = change.kind === 'added' ? undefined : change;
@@ -213,25 +213,25 @@ function planText({ plan: { changes, same }, from, clusterId, warnings }: Result
       changes.map((change) => rowOf(change)),
     ),
     labelled('warning', warnings),
-    `from ${from} to cluster ${clusterId}: ${added} to add, ${changes.length - added} to change, ${same} the same`,
-    changes.length > 1 && 'up to 100 keys and 1 MiB are one atomic change',
+    `from ${from} to cluster ${clusterId}: ${added} to add, ${changes.length - added} to change, ${same} unchanged`,
+    changes.length > 1 && 'keys are written atomically in batches of up to 100 keys and 1 MiB',
   ];
 }
 
 function nothingText({ plan: { same }, from, clusterId, warnings }: Result): Text {
   const equal = same === 1 ? 'the key is' : `all ${same} keys are`;
-  return [labelled('warning', warnings), `nothing to put: ${equal} the same in ${from} and in cluster ${clusterId}`];
+  return [labelled('warning', warnings), `nothing to put: ${equal} identical in ${from} and in cluster ${clusterId}`];
 }
 
-/** @param shown the plan was shown before, so only other results need a line */
+/** @param shown whether the plan was already shown, in which case only unexpected outcomes get a row */
 function putText({ plan, from, clusterId, warnings }: Result, puts: readonly Put[], shown: boolean): Text {
   const rows = puts.filter(({ outcome }) => !shown || (outcome !== 'put' && outcome !== 'already-there'));
   const counts: readonly (readonly [number, string])[] = [
     [countOf(puts, 'already-there'), 'already put by another client'],
-    [countOf(puts, 'conflict'), 'changed by another client meanwhile, so they stay'],
+    [countOf(puts, 'conflict'), 'changed concurrently by another client and not overwritten'],
     [countOf(puts, 'failed'), 'failed'],
-    [countOf(puts, 'not-tried'), 'not tried'],
-    [plan.same, 'the same before'],
+    [countOf(puts, 'not-tried'), 'not attempted'],
+    [plan.same, 'already identical'],
   ];
   const details = counts.filter(([number]) => number > 0).map((entry) => `, ${entry.join(' ')}`);
   return [
@@ -241,7 +241,7 @@ function putText({ plan, from, clusterId, warnings }: Result, puts: readonly Put
     ),
     !shown && labelled('warning', warnings),
     `from ${from} to cluster ${clusterId}: ${countOf(puts, 'put')} of ${puts.length} put${details.join('')}`,
-    countOf(puts, 'conflict', 'failed', 'not-tried') > 0 && 'run the same command again to put the others',
+    countOf(puts, 'conflict', 'failed', 'not-tried') > 0 && 'rerun the same command to put the remaining keys',
   ];
 }
 

@@ -11,7 +11,7 @@ function since(text: string) {
   return { time: new Date(ms!).toISOString(), said: output.said };
 }
 
-test('--since in the future may be local time, so a note names the zone', () => {
+test('a --since in the future may be local time, so a note explains the time zone', () => {
   expect(since('2h')).toEqual({ time: '2026-11-22T08:00:00.000Z', said: [] });
   expect(since('2026-11-22T17:30+08:00')).toEqual({ time: '2026-11-22T09:30:00.000Z', said: [] });
   expect(since('2026-11-22T17:30')).toEqual({

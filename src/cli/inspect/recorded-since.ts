@@ -1,4 +1,4 @@
-/** The recorded changes that the words and flags of `changes` name. */
+/** The part of the change log that the arguments and flags of `changes` select. */
 import { identityFor } from '../../archive/identity.ts';
 import { periodOf } from '../../catalog/find.ts';
 import type { Dated } from '../../changes/dated.ts';
@@ -20,12 +20,12 @@ import { rangesOf, type Target } from './objects.ts';
 import { keyJson, type Sources, withSnapshot } from './shared.ts';
 
 export interface RecordedSince {
-  /** Fields of the JSON. */
+  /** The leading fields of the JSON output. */
   readonly head: { readonly cluster: string; readonly since: string | null; readonly prefix: unknown };
   readonly segments: readonly StoredSegment[];
-  /** Grows while `read` reads. */
+  /** Gaps are appended while `read` runs. */
   readonly gaps: readonly Gap[];
-  /** @param keep gets the changes of the named keys, as views, and returns what is needed of them */
+  /** @param keep receives each change of the selected keys as a view into a shared buffer, and returns the data to keep */
   readonly read: <Kept>(keep: (revision: Revision, record: KeyValue) => Kept | undefined) => AsyncGenerator<Dated<Kept>>;
 }
 
@@ -35,8 +35,8 @@ export interface WantedChanges {
 }
 
 /**
- * @param work `open` finds the named keys, and throws `nothing-found` for an unknown kind of Kubernetes
- * @throws WardenError `nothing-found` if no changes are recorded
+ * @param work its `open` argument resolves the selected keys, and throws `nothing-found` for an unknown Kubernetes kind
+ * @throws WardenError `nothing-found` if there is no change log
  */
 export async function withRecordedSince(
   invocation: Invocation,
@@ -53,8 +53,8 @@ export async function withRecordedSince(
       const { segments, unreachable } = await readStoredChanges(stores, cluster, signal);
       for (const { store, error } of unreachable) printNote(output, `store ${store} could not be listed: ${error.message}`);
       if (segments.length === 0)
-        throw new WardenError('nothing-found', `no changes of ${cluster} are recorded`, {
-          hint: 'the daemon records them if `changes.keep` is set',
+        throw new WardenError('nothing-found', `there is no change log for ${cluster}`, {
+          hint: 'the daemon records the change log if `changes.keep` is set',
         });
       const note = (sentence: string): void => printNote(output, sentence);
       const identities = await identityFor(settings);
@@ -89,11 +89,11 @@ export async function withRecordedSince(
 
 function gapText({ after, before, reason }: Gap): string {
   return reason === 'other-history'
-    ? `after revision ${after}, the cluster was restored or replaced, and went on at revision ${before - 1n}`
-    : `the changes between revisions ${after} and ${before} are not recorded`;
+    ? `after revision ${after}, the cluster was restored or replaced, and continued at revision ${before - 1n}`
+    : `the changes between revisions ${after} and ${before} are missing from the change log`;
 }
 
-/** The newest backup tells under which keys objects of this kind are stored. */
+/** Uses the newest backup to determine the keys under which objects of this kind are stored. */
 async function rangesOfObjects(invocation: Invocation, sources: Sources, target: Target): Promise<readonly KeyRange[]> {
   return withSnapshot(invocation, sources, 'latest', async ({ directory, held, snapshot }) => {
     directory.expect?.({});
@@ -102,7 +102,7 @@ async function rangesOfObjects(invocation: Invocation, sources: Sources, target:
   });
 }
 
-/** A time, or how long ago. */
+/** Parses `--since`, which is a time or a duration before now. */
 export function sinceOption(invocation: Invocation): number | undefined {
   const text = textOption(invocation, 'since');
   if (text === undefined) return undefined;
@@ -111,9 +111,12 @@ export function sinceOption(invocation: Invocation): number | undefined {
   const sinceMs = agoMs === undefined ? periodOf(text)?.fromMs : nowMs - agoMs;
   if (sinceMs === undefined)
     throw usageError(`--since must be a time such as 2026-11-22T10:00, or a duration such as 2h, not ${JSON.stringify(text)}`);
-  // Perhaps it is local time: then an empty answer would say that nothing has changed.
+  // The user may have meant local time. An empty result would then wrongly suggest that nothing has changed.
   if (sinceMs > nowMs)
-    printNote(invocation.output, `--since ${isoTime(sinceMs)} is in the future: times are in UTC, unless a zone such as +01:00 follows`);
+    printNote(
+      invocation.output,
+      `--since ${isoTime(sinceMs)} is in the future: times are in UTC unless they end with an offset such as +01:00`,
+    );
   return sinceMs;
 }
 

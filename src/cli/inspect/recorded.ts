@@ -1,4 +1,4 @@
-/** Finds the changes of one key among the recorded ones. */
+/** Finds the changes of one key in the change log. */
 import { datedChanges } from '../../changes/dated.ts';
 import type { TimeMark } from '../../changes/moment.ts';
 import type { ReadSegmentOptions } from '../../changes/read.ts';
@@ -8,13 +8,13 @@ import type { KeyRevision } from '../../inspect/types.ts';
 
 export interface RecordedChanges {
   readonly revisions: readonly KeyRevision[];
-  /** The times around each change. */
+  /** The time marks before and after each change. */
   readonly marks: RevisionMark[];
-  /** By {@link idOf}. */
+  /** The value previews, keyed by {@link idOf}. */
   readonly previews: ReadonlyMap<string, string>;
 }
 
-/** @param segments of one lineage */
+/** @param segments must belong to one lineage */
 export async function changesOfKey(
   key: Buffer,
   segments: readonly StoredSegment[],

@@ -1,4 +1,4 @@
-/** For verbs that look inside a snapshot: opens it with its keys, and shows keys in JSON. */
+/** Helpers for the commands that inspect a snapshot: they open the snapshot with its keys, and format keys as JSON. */
 import { isUtf8 } from 'node:buffer';
 import { identityFor } from '../../archive/identity.ts';
 import type { Catalog } from '../../catalog/types.ts';
@@ -17,16 +17,16 @@ import { settingsForFile, storesNamed, withCatalog } from '../selection.ts';
 import { withChangeStores } from '../restore/change-stores.ts';
 import type { Answer, Invocation } from '../verb.ts';
 
-/** Stands for the running cluster in place of a backup. */
+/** The argument that selects the running cluster instead of a backup. */
 export const LIVE = 'live';
 
-/** Read once for all snapshots of a command. */
+/** The sources are loaded once for all snapshots of a command. */
 export interface Sources {
-  /** Undefined if there are only files. */
+  /** Undefined if the command reads only files. */
   readonly cluster: string | undefined;
   readonly catalog: Catalog | undefined;
   readonly stores: readonly Store[];
-  /** Of recorded changes. */
+  /** The stores that contain the change log. */
   readonly changeStores: readonly Store[];
   readonly identities: readonly string[] | undefined;
 }
@@ -38,12 +38,12 @@ export interface Opened {
   readonly held: HeldRevisions;
 }
 
-/** Whether keys of the backup go to the cluster. */
+/** Whether the command writes keys from the backup to the cluster. */
 export function isPut({ options }: Pick<Invocation, 'options'>): boolean {
   return options['put'] === true || options['putPrefix'] === true;
 }
 
-/** Files need no store and no configuration. */
+/** Files require neither a store nor a configuration. */
 export async function withSources(
   invocation: Invocation,
   references: readonly string[],
@@ -52,7 +52,7 @@ export async function withSources(
   if (references.includes(LIVE))
     throw usageError(
       'only `get` and `diff` can read the running cluster',
-      'name a backup, such as `latest`, or use `etcdctl get --prefix --keys-only PREFIX`',
+      'specify a backup, such as `latest`, or use `etcdctl get --prefix --keys-only PREFIX`',
     );
   if (references.every(isFileReference)) {
     if (invocation.options['store'] !== undefined) throw usageError('--store does not work with a file');
@@ -90,7 +90,7 @@ export async function withSnapshot<Result>(
   const snapshot = await openSnapshot(reference, { ...sources, ...common, store: textOption(invocation, 'store') });
   try {
     const held = await heldRevisions(snapshot, signal);
-    if (held.newer !== undefined) note(`${snapshot.name} may hold more than is shown: ${held.newer}`);
+    if (held.newer !== undefined) note(`${snapshot.name} may contain more than is shown: ${held.newer}`);
     const { directory, indexed } = await directoryOf(snapshot, common);
     try {
       return await work({ snapshot, directory, indexed, held });
@@ -102,13 +102,16 @@ export async function withSnapshot<Result>(
   }
 }
 
-/** A key or prefix from the command line. @throws WardenError `usage` */
+/**
+ * Parses a key or prefix from the command line.
+ * @throws WardenError `usage`
+ */
 export function keyArgument({ options }: Pick<Invocation, 'options'>, text = ''): Buffer {
   if (options['base64Key'] !== true) return Buffer.from(text);
   const key = Buffer.from(text, 'base64');
-  // Node ignores invalid characters, and would find another key.
+  // Node ignores invalid base64 characters, which would select a different key.
   if (key.toString('base64').replace(/=+$/u, '') !== text.replace(/=+$/u, ''))
-    throw usageError(`${JSON.stringify(text)} is not valid base64`, 'leave out --base64-key for plain text');
+    throw usageError(`${JSON.stringify(text)} is not valid base64`, 'omit --base64-key for plain text');
   return key;
 }
 
@@ -117,7 +120,7 @@ export function keyJson(key: Buffer): { readonly key: string; readonly keyEncodi
   return { key: key.toString(keyEncoding), keyEncoding };
 }
 
-/** Without the text of a masked secret. */
+/** Omits the value of a masked secret. */
 export function valueJson(value: Buffer, { masked, content, kubernetes, sealedBy }: ShownValue): Record<string, unknown> {
   const encoding = isUtf8(value) ? 'utf8' : 'base64';
   return {
@@ -141,7 +144,7 @@ export function liveJson(revision: bigint): Record<string, unknown> {
   return { name: LIVE, store: null, time: null, firstRevision: null, revision, indexed: null };
 }
 
-/** Hex, as in etcdctl; null without a lease. */
+/** Formats a lease ID in hex, as etcdctl does. Returns null if there is no lease. */
 export function leaseJson(lease: bigint): string | null {
   return lease === 0n ? null : BigInt.asUintN(64, lease).toString(16);
 }

@@ -1,4 +1,4 @@
-/** Flags of `keys --summary` and `changes --summary`. */
+/** Parses the flags of `keys --summary` and `changes --summary`. */
 import { usageError } from '../../errors.ts';
 import { numberOption, textOption } from '../options.ts';
 import type { Invocation } from '../verb.ts';
@@ -6,7 +6,7 @@ import type { Invocation } from '../verb.ts';
 const DEFAULT_DEPTH = 3;
 
 export interface SummaryOptions {
-  /** Lines. */
+  /** The maximum number of rows. */
   readonly limit: number;
   readonly depth: number;
   readonly separator: string;
@@ -20,7 +20,7 @@ export function summaryOptions(invocation: Pick<Invocation, 'options'>): Summary
   return { limit, depth, separator };
 }
 
-/** @throws WardenError `usage` for a flag that only a summary has */
+/** @throws WardenError `usage` if a flag is given that applies only to a summary */
 export function requireSummary({ options }: Pick<Invocation, 'options'>, more: readonly string[] = []): void {
   const misplaced = ['depth', 'separator', ...more].find((name) => options[name] !== undefined);
   if (misplaced !== undefined) throw usageError(`--${misplaced} also needs --summary`, 'add --summary');

@@ -1,4 +1,4 @@
-/** The work of `member list`, `add`, `promote` and `remove`. `replace` is in replace.ts. */
+/** Implements `member list`, `add`, `promote` and `remove`. `member replace` is in replace.ts. */
 import { ERRORS, usageError } from '../../errors.ts';
 import type { HashComparison } from '../../etcd/hashes.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -34,14 +34,14 @@ export async function list({ loaded, context, options }: Invocation): Promise<An
 export async function change(invocation: Invocation): Promise<Answer> {
   const { context, options, output } = invocation;
   const request = requestOf(invocation);
-  context.progress({ step: 'look', message: `looking at the members of ${request.cluster}` });
+  context.progress({ step: 'look', message: `probing the members of ${request.cluster}` });
   const plan = await planMemberChange(request, context);
   const dryRun = options['dryRun'] === true;
   if (dryRun) return planAnswer(request, plan, dryRun);
   if (refusedBy(plan.gates).length > 0) return withNextSteps(planAnswer(request, plan, dryRun), invocation, plan.view);
   await confirmPlan(invocation, request, plan);
   const result = await changeMembers(request, context, (start) => {
-    // Also with --json: the command waits until the user has started the new etcd.
+    // This is printed even with --json, because the command waits until the user has started the new etcd.
     if (options['quiet'] !== true) output.err(render(verbatim(startText(start)), output.errWidth));
   });
   return resultAnswer(request, result, plan);
@@ -57,14 +57,14 @@ function requestOf(invocation: Invocation): MemberRequest {
   const peerUrls = textOption(invocation, 'peerUrls');
   if (peerUrls === undefined)
     throw usageError(
-      '`member add` needs --peer-urls, the address of the new member for the other members',
+      '`member add` requires --peer-urls, the address at which the other members reach the new member',
       command('etcd-warden', 'member', 'add', name, '--peer-urls', 'https://10.0.0.4:2380'),
     );
   const timeoutMs = durationOption(invocation, 'startTimeout', 1) ?? START_TIMEOUT_MS;
   return { cluster, action: 'add', name, peerUrls, voter: options['voter'] === true, wait, timeoutMs };
 }
 
-/** `add m4 (https://10.0.0.4:2380) as a learner` */
+/** Describes the change, for example `add m4 (https://10.0.0.4:2380) as a learner`. */
 function changeText(request: MemberRequest, { change: wanted, stage, member }: MemberPlan): string {
   const id = member === undefined || member.name === '' ? '' : ` (${hex(member.id)})`;
   if (wanted.kind !== 'add') return `${wanted.kind} ${labelOf(wanted.member)}${id}`;
@@ -125,7 +125,7 @@ function hashesJson({ verdict, revision, message, members }: HashComparison): un
   };
 }
 
-/** Only for removals, which cannot be undone, and for changes that override a rule. */
+/** Prompts only for removals, which cannot be undone, and for changes that override a rule. */
 async function confirmPlan(invocation: Invocation, request: MemberRequest, plan: MemberPlan): Promise<void> {
   const { options, json, output } = invocation;
   const warnings = render(gatesText(plan.gates, 'overridden', 'warned'), output.errWidth);
@@ -134,7 +134,9 @@ async function confirmPlan(invocation: Invocation, request: MemberRequest, plan:
   if (plan.stage === 'nothing' || (request.action !== 'remove' && dangers.length === 0)) return;
   const what = changeText(request, plan);
   const reason =
-    request.action === 'remove' ? 'The id is gone for good, and the data directory becomes useless.' : `Danger: ${dangers.join('; ')}.`;
+    request.action === 'remove'
+      ? 'The member ID is removed permanently, and its data directory becomes unusable.'
+      : `Danger: ${dangers.join('; ')}.`;
   await confirm(invocation, [what, ...dangers].join('; '), `${what}? ${reason}`);
 }
 
@@ -146,7 +148,7 @@ function resultAnswer(request: MemberRequest, result: MemberResult, plan: Member
   const role = member.learner ? 'learner' : 'voter';
   const sentence =
     action === 'remove'
-      ? `${name} was removed${member.name === '' ? '' : '. Its etcd ends by itself, and its data directory is useless now'}`
+      ? `${name} was removed${member.name === '' ? '' : '. Its etcd exits automatically, and its data directory can no longer be used'}`
       : outcome === 'added'
         ? `${name} was added as a ${role}`
         : `${name} is a voter`;
@@ -159,8 +161,8 @@ function resultAnswer(request: MemberRequest, result: MemberResult, plan: Member
       hashes !== undefined && `${differ ? 'PROBLEM: ' : ''}${hashes.message}`,
       action === 'add' &&
         outcome === 'added' &&
-        `then run the same command without --no-wait${member.learner ? ': it promotes the member when it has caught up' : ''}`,
-      action === 'remove' && member.name !== '' && 'remove its addresses from `endpoints` and from the settings of its clients',
+        `then rerun the command without --no-wait${member.learner ? ': it promotes the member once it has caught up' : ''}`,
+      action === 'remove' && member.name !== '' && 'remove its addresses from `endpoints` and from the client configurations',
       '',
       membersText(view),
     ],

@@ -28,10 +28,10 @@ const sight = sightOf(
   },
 );
 
-test('lists all members, and other etcds at their addresses', () => {
+test('lists all members, and foreign etcd instances at their addresses', () => {
   const text = render(membersText({ ...sight, members: sight.members.toReversed() }), Infinity);
   const lines = text.split('\n');
-  expect(lines[0]).toBe('cluster prod (c1): NO QUORUM, 2 of 4 voters answer, 3 are needed');
+  expect(lines[0]).toBe('cluster prod (c1): NO QUORUM, 2 of 4 voters respond, 3 are needed');
   const rows = lines.slice(2, 8).map((line) => line.split(/ {2,}/).slice(0, 4));
   expect(rows).toEqual([
     ['1', 'm1', 'started', 'leader'],
@@ -45,17 +45,17 @@ test('lists all members, and other etcds at their addresses', () => {
     'note: m3: m3 is down',
     'note: m6: m6 is deaf',
     'note: 5: m5 is unstarted',
-    'note: CORRUPT is armed for m2',
-    'note: NOSPACE is armed for ff, which is not a member',
-    'note: CORRUPT is armed',
-    'note: http://10.0.0.3:2379, an address of m3, belongs to another cluster (bad); if this member was started as a new cluster by mistake: etcd-warden member replace m3',
-    'note: http://10.0.0.8:2379 belongs to 8, which is not a member (any more)',
+    'note: the CORRUPT alarm is active for m2',
+    'note: the NOSPACE alarm is active for ff, which is not a member',
+    'note: the CORRUPT alarm is active',
+    'note: http://10.0.0.3:2379, an address of m3, belongs to a different cluster (bad); if this member was started as a new cluster by mistake: etcd-warden member replace m3',
+    'note: http://10.0.0.8:2379 belongs to 8, which is not a current member',
     'note: without quorum, the member list may be out of date',
     'note: something to know',
   ]);
 });
 
-test('in JSON, ids are hex, and 64-bit numbers are strings', () => {
+test('in JSON, IDs are hex and 64-bit numbers are strings', () => {
   const json = membersJson(sight) as { members: unknown[] };
   expect(json).toMatchObject({
     clusterId: 'c1',
@@ -69,16 +69,16 @@ test('in JSON, ids are hex, and 64-bit numbers are strings', () => {
   expect(jsonText(json)).toContain('"lag": "7"');
 });
 
-test('shows rules with their hints, and no control characters', () => {
+test('shows rules with their hints, and escapes control characters', () => {
   const gates = [
     { rule: 'no-quorum', member: undefined, verdict: 'passed', message: 'all is well' },
-    { rule: 'member-down', member: 'm\u001b3', verdict: 'refused', message: 'it does not answer', hint: 'start it' },
+    { rule: 'member-down', member: 'm\u001b3', verdict: 'refused', message: 'it does not respond', hint: 'start it' },
     { rule: 'quorum-after', member: undefined, verdict: 'refused', message: 'two of five', hint: 'restore' },
     { rule: 'last-voter', member: undefined, verdict: 'refused', message: 'no voter is left', hint: 'restore' },
     { rule: 'even-voters', member: undefined, verdict: 'warned', message: 'four voters' },
   ] as const;
   expect(render(gatesText(gates, 'refused', 'warned'), Infinity).split('\n')).toEqual([
-    'refused (member-down): m\\x1b3: it does not answer',
+    'refused (member-down): m\\x1b3: it does not respond',
     'hint: start it',
     'refused (quorum-after): two of five',
     'refused (last-voter): no voter is left',

@@ -1,4 +1,4 @@
-/** The members of a cluster, for `member`. */
+/** Formats the members of a cluster for the `member` command. */
 import { hex } from '../../etcd/ids.ts';
 import { knownQuorum } from '../../etcd/quorum.ts';
 import type { ClusterView, Member, Stray } from '../../etcd/types.ts';
@@ -14,7 +14,7 @@ import type { Text } from '../output/text.ts';
 
 type Row = ReturnType<typeof rowOf>;
 
-/** Fields of docs/json.md, and rows of the table. */
+/** Builds a table row, whose fields are also the JSON fields in docs/json.md. */
 function rowOf(member: Member, leader: bigint | undefined) {
   const { id, name, learner, status, lag, readMs, endpoint, peerUrls, clientUrls, error } = member;
   return {
@@ -46,7 +46,7 @@ const COLUMNS: readonly Column<Row>[] = [
   { title: 'CLIENT URLS', wrap: true, value: ({ clientUrls }) => clientUrls.join(' ') || '-' },
 ];
 
-/** As in docs/members.md. */
+/** The statuses are documented in docs/members.md. */
 function statusOf(member: Member): 'unstarted' | 'silent' | 'started' | 'no quorum' {
   if (!member.started) return 'unstarted';
   if (!member.reachable) return 'silent';
@@ -56,7 +56,7 @@ function statusOf(member: Member): 'unstarted' | 'silent' | 'started' | 'no quor
 export function membersText(view: ClusterView): Text {
   const { cluster, clusterId, voters, leader, alarms, strays, listed, notes } = view;
   const known = knownQuorum(view);
-  // etcd sorts by id. Members without a name come last.
+  // etcd sorts members by ID. Sort them by name instead, with unnamed members last.
   const members = view.members.toSorted((a, b) => Number(a.name === '') - Number(b.name === '') || byName(a.name, b.name));
   return [
     `cluster ${cluster} (${hex(clusterId)}): ${known === undefined ? 'quorum unknown' : `${known ? 'has quorum' : 'NO QUORUM'}, ${countText(healthyOf(view).length, voters)}`}`,
@@ -67,11 +67,11 @@ export function membersText(view: ClusterView): Text {
     [
       ...members.flatMap((member) => {
         const { error } = member;
-        // The line about the stray says more.
+        // The note about the stray endpoint is more informative than this error.
         const known = error === undefined || strays.some(({ endpoint }) => endpoint === error.otherMemberAt);
         return known ? [] : [`${labelOf(member)}: ${error.message}`];
       }),
-      ...alarms.map(({ type, memberId }) => `${type} is armed${alarmedText(view, memberId)}`),
+      ...alarms.map(({ type, memberId }) => `the ${type} alarm is active${alarmedText(view, memberId)}`),
       ...strays.map((stray) => strayText(stray, clusterId)),
       ...(listed === 'memory' ? ['without quorum, the member list may be out of date'] : []),
       ...notes,
@@ -87,10 +87,10 @@ function alarmedText({ members }: ClusterView, id: bigint): string {
 
 function strayText({ endpoint, clusterId, memberId, advertisedBy, removed }: Stray, own: bigint): string {
   const where = `${endpoint}${advertisedBy === undefined ? '' : `, an address of ${advertisedBy},`}`;
-  if (removed) return `${where} belongs to ${hex(memberId)}, which is not a member (any more)`;
-  if (clusterId === own) return `${where} belongs to another etcd with the same cluster id`;
+  if (removed) return `${where} belongs to ${hex(memberId)}, which is not a current member`;
+  if (clusterId === own) return `${where} belongs to a different etcd with the same cluster ID`;
   const advice = `; if this member was started as a new cluster by mistake: ${command('etcd-warden', 'member', 'replace', advertisedBy ?? '')}`;
-  return `${where} belongs to another cluster (${hex(clusterId)})${advertisedBy === undefined ? '' : advice}`;
+  return `${where} belongs to a different cluster (${hex(clusterId)})${advertisedBy === undefined ? '' : advice}`;
 }
 
 export function membersJson(view: ClusterView): Record<string, unknown> {
@@ -110,7 +110,7 @@ export function membersJson(view: ClusterView): Record<string, unknown> {
   };
 }
 
-/** Rules with these verdicts, such as those that refuse. */
+/** Formats the rules that have one of these verdicts, for example the rules that refuse the change. */
 export function gatesText(gates: readonly MemberGate[], ...verdicts: readonly MemberGate['verdict'][]): Text {
   const shown = gates.filter(({ verdict }) => verdicts.includes(verdict));
   return rulesText(shown, ({ verdict }) => (verdict === 'refused' ? 'refused' : 'warning'));

@@ -1,4 +1,4 @@
-/** The work of `member replace`. */
+/** Implements `member replace`. */
 import { resolve } from 'node:path';
 import { completed, withCommands } from '../../doctor/advice/commands.ts';
 import { ERRORS, usageError } from '../../errors.ts';
@@ -22,7 +22,7 @@ import { gatesJson, gatesText } from './members.ts';
 export async function replace(invocation: Invocation): Promise<Answer> {
   const request = requestOf(invocation);
   const { context, options, output, json, ask } = invocation;
-  context.progress({ step: 'look', message: `looking at the members of ${request.cluster}` });
+  context.progress({ step: 'look', message: `probing the members of ${request.cluster}` });
   const task = await openReplace(request, context);
   try {
     const { preview } = task;
@@ -32,13 +32,13 @@ export async function replace(invocation: Invocation): Promise<Answer> {
     if (dryRun) return planAnswer(request, preview, dryRun);
     if (refused) return await withNextSteps(planAnswer(request, preview, dryRun), invocation);
     if (!json && !(options['yes'] === true && options['quiet'] === true)) output.err(render(planText(request, preview), output.errWidth));
-    const what = `${preview.underWay ? 'continue to replace' : 'replace'} ${nameOf(preview)}`;
-    await confirm(invocation, what, preview.underWay ? `${what}?` : `${what}? The member gets a new id. No data is deleted.`);
+    const what = `${preview.underWay ? 'continue replacing' : 'replace'} ${nameOf(preview)}`;
+    await confirm(invocation, what, preview.underWay ? `${what}?` : `${what}? The member gets a new ID. No data is deleted.`);
     const done: StepDone[] = [];
     const result = await task
       .run({
         tell: (text) => output.err(render(verbatim(text), output.errWidth)),
-        // --yes does not answer the question whether the old data was moved away.
+        // --yes does not confirm that the old data has been moved away.
         ask: json ? undefined : ask,
         onStep: (step) => done.push(step),
       })
@@ -62,7 +62,7 @@ function requestOf(invocation: Invocation): ReplaceRequest {
   };
   const unit = textOption(invocation, 'unit');
   const [staticPod, dataDir, walDir, environmentFile] = [path('staticPod'), path('dataDir'), path('walDir'), path('environmentFile')];
-  if (unit !== undefined && staticPod !== undefined) throw usageError('give --unit or --static-pod, but not both');
+  if (unit !== undefined && staticPod !== undefined) throw usageError('specify either --unit or --static-pod, not both');
   const needsDataDir = ['unit', 'staticPod', 'walDir'].find((name) => options[name] !== undefined);
   if (needsDataDir !== undefined && dataDir === undefined)
     throw usageError(`--${flagOf(needsDataDir)} also needs --data-dir`, 'use the data directory of this member');
@@ -90,7 +90,7 @@ function nameOf({ member, memberId }: ReplacePreview): string {
 function planText({ cluster }: ReplaceRequest, preview: ReplacePreview): Text {
   const { clusterId, symptoms, gates, steps, underWay } = preview;
   return [
-    `cluster ${cluster} (${hex(clusterId)}): ${underWay ? 'continue to replace' : 'replace'} ${nameOf(preview)}`,
+    `cluster ${cluster} (${hex(clusterId)}): ${underWay ? 'continue replacing' : 'replace'} ${nameOf(preview)}`,
     symptoms.map(({ code, message }) => `broken (${code}): ${message}`),
     gatesText(gates, 'refused', 'overridden', 'warned'),
     refusedBy(gates).length === 0 &&
@@ -135,7 +135,7 @@ function planAnswer(request: ReplaceRequest, preview: ReplacePreview, dryRun: bo
   };
 }
 
-/** RKE2 and k3s replace members themselves. Nothing is done here, which is a refusal. */
+/** RKE2 and k3s replace members themselves. The command only prints their procedure, and exits as refused. */
 function procedureAnswer(
   { context: { flagsFor = () => [] } }: Invocation,
   request: ReplaceRequest,
@@ -146,7 +146,7 @@ function procedureAnswer(
   return {
     exitCode: ERRORS.refused.exit,
     json: { ...answerJson(request, preview, 'by-hand', false), procedure: render(steps, 100) },
-    text: [`${reason}: this machine runs ${platform}`, '', steps],
+    text: [`${reason}: this host runs ${platform}`, '', steps],
   };
 }
 

@@ -5,7 +5,7 @@ import { readStoredChanges } from '../../changes/stored.ts';
 import type { LoadedConfig } from '../../config/load.ts';
 import { withChangeStores } from './change-stores.ts';
 
-test('a store that could not be listed is not waited for again when changes are read', async () => {
+test('reading the change log does not wait again for a store that could not be listed', async () => {
   const [disk, bucket] = [memoryStore('disk'), memoryStore('bucket')];
   const { signal } = new AbortController();
   const config = daemonConfig('/x');
@@ -16,7 +16,7 @@ test('a store that could not be listed is not waited for again when changes are 
   await withChangeStores({ loaded, context }, read, async (stores) => {
     expect(await readStoredChanges(stores, 'prod', signal)).toEqual({ segments: [], unreachable: [{ store: 'bucket', error }] });
     expect([disk.calls.length, bucket.calls.length]).toEqual([1, 0]);
-    // Its objects may still be read.
+    // The objects in that store can still be read.
     bucket.objects.set('prod/x', { body: Buffer.from('x'), modified: new Date() });
     expect((await stores[1]!.get('prod/x', { signal })).toString()).toBe('x');
   });

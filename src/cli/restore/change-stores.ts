@@ -1,4 +1,4 @@
-/** The stores of recorded changes, which can be others than those of the backups. */
+/** Opens the change log stores, which can differ from the backup stores. */
 import type { Catalog } from '../../catalog/types.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';

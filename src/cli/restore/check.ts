@@ -1,4 +1,4 @@
-/** The work of `restore --check`: compares the members with the record that the restore wrote. */
+/** Implements `restore --check`, which compares the members with the restore record. */
 import { readFile } from 'node:fs/promises';
 import { asError, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/access.ts';
@@ -35,7 +35,7 @@ export async function check(invocation: Invocation): Promise<Answer> {
   return checkAnswer(record, await checkRestored({ record, access, signal, progress, timeoutMs: restMs }));
 }
 
-/** From the file beside the data directory, and from the stores. */
+/** Loads the restore records from the file next to the data directory and from the stores. */
 async function knownRecords(invocation: Invocation, configured: string | undefined): Promise<RestoreRecord[]> {
   const dataDir = textOption(invocation, 'dataDir') ?? configured;
   const records: RestoreRecord[] = [];
@@ -53,18 +53,18 @@ async function knownRecords(invocation: Invocation, configured: string | undefin
     });
   } catch (error) {
     if (records.length === 0) throw withFileHint(error);
-    invocation.context.logger.warn({ err: asError(error) }, 'the stores could not be asked for the restore record');
+    invocation.context.logger.warn({ err: asError(error) }, 'the restore record could not be read from the stores');
   }
   if (records.length > 0) return records;
-  throw new WardenError('nothing-found', 'neither the stores nor the folder of the data directory have a restore record', {
-    hint: 'each restore writes NAME.restore.json beside the data directory NAME: add --record with its path',
+  throw new WardenError('nothing-found', 'no restore record was found in the stores or next to the data directory', {
+    hint: 'each restore writes NAME.restore.json next to the data directory NAME: pass its path with --record',
   });
 }
 
-/** Without a store, the file may still exist. */
+/** The record file may exist even if there is no store. */
 function withFileHint(error: unknown): unknown {
   if (!(error instanceof WardenError) || (error.code !== 'usage' && error.code !== 'nothing-found')) return error;
-  const hint = 'add --record with the path of the restore record, NAME.restore.json beside the data directory';
+  const hint = 'add --record with the path of the restore record, NAME.restore.json next to the data directory';
   return new WardenError(error.code, error.message, { hint: [hint, error.hint].filter(Boolean).join('; or '), cause: error });
 }
 
@@ -75,7 +75,7 @@ async function readRecord(path: string): Promise<RestoreRecord> {
   } catch (cause) {
     const code = (cause as NodeJS.ErrnoException).code === 'ENOENT' ? 'nothing-found' : 'disk-failed';
     throw new WardenError(code, `the restore record ${path} cannot be read: ${asError(cause).message}`, {
-      hint: 'each restore writes its record beside the data directory NAME, as NAME.restore.json',
+      hint: 'each restore writes NAME.restore.json next to the data directory NAME',
       cause,
     });
   }
@@ -83,7 +83,7 @@ async function readRecord(path: string): Promise<RestoreRecord> {
     return decodeRestoreRecord(bytes.subarray(0, 16 * RESTORE_RECORD_MAX_BYTES));
   } catch (cause) {
     if (!(cause instanceof WardenError)) throw cause;
-    // Exit code 13 would mean that the cluster is wrong.
+    // Exit code 13 would mean that the cluster failed verification.
     const code = cause.code === 'manifest-invalid' ? 'usage' : cause.code;
     throw new WardenError(code, `${path} is not a valid restore record: ${cause.message}`, { hint: cause.hint, cause });
   }
@@ -114,8 +114,8 @@ function checkAnswer(record: RestoreRecord, result: RestoredCheck): Answer {
       '',
       reasons.map((reason) => `  ${reason}`),
       outcome === 'waiting' && [
-        'hint: wait longer with --timeout; the hashes are compared only when all members answer',
-        'hint: if the log of a member says "cluster ID mismatch", a member was restored with another --attempt',
+        'hint: wait longer with --timeout; the hashes are compared only when all members respond',
+        `hint: if a member's log shows "cluster ID mismatch", a member was restored with a different --attempt`,
       ],
       notes.map((note) => `  note: ${note}`),
     ],
@@ -130,19 +130,19 @@ function headline({ clusterId, revision, source }: RestoreRecord, { outcome, mem
   const later = !isHashed
     ? ''
     : members.some((member) => BigInt(member.revision ?? 0) > BigInt(revision))
-      ? '; since then there were other changes, by clients, by a daemon of etcd-warden, or because leases ended'
+      ? '; there have been further changes since then, by clients, by an etcd-warden daemon, or because leases expired'
       : '';
   switch (outcome) {
     case 'restored':
       return `restored: ${all} of ${cluster} ${members.length === 1 ? 'has' : 'have'} ${isHashed ? 'exactly ' : ''}the restored data${from}, revision ${revision}${later}`;
     case 'agreed':
-      return `${cluster}: the members agree with each other. Clients have written since, so the restored data can no longer be compared`;
+      return `${cluster}: the members agree with each other. Clients have written to the cluster since the restore, so the restored data can no longer be compared`;
     case 'waiting':
-      return `${cluster} is NOT READY: some members have not answered yet`;
+      return `${cluster} is NOT READY: some members have not responded yet`;
     case 'inconclusive':
       return `${cluster}: the data could not be compared`;
     case 'differs':
-      return `${cluster} is WRONG: let no client in`;
+      return `${cluster} is WRONG: do not let clients connect`;
   }
 }
 

@@ -1,4 +1,4 @@
-/** `export` with `--at` or `--revision`, and of a data directory. */
+/** Implements `export` with `--at` or `--revision`, and the export of a data directory. */
 import { stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { identityFor } from '../../archive/identity.ts';
@@ -45,7 +45,7 @@ export async function chooseForExport(
   });
 }
 
-/** Only a path can name a folder. */
+/** Checks whether the reference is the path of an etcd data directory. */
 export async function dataDirNamed(reference: string): Promise<boolean> {
   return (await stat(join(reference, 'member')).catch(() => undefined))?.isDirectory() === true;
 }

@@ -1,4 +1,4 @@
-/** `--at` and `--revision` of commands whose first argument names a backup. */
+/** The `--at` and `--revision` flags of commands whose first argument names a backup. */
 import { findBackup } from '../../catalog/find.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { usageError } from '../../errors.ts';
@@ -12,14 +12,14 @@ export interface MomentSelector {
 }
 
 /**
- * @returns undefined if the named backup is enough
+ * @returns undefined if the named backup is sufficient
  * @throws WardenError `usage`
  */
 export function selectorFor(reference: string, { at, revision }: MomentSelector, catalog: Catalog | undefined): BackupSelector | undefined {
   if (at !== undefined) {
     if (revision !== undefined) throw usageError('--at does not work with --revision');
     if (reference === 'latest') return { at };
-    throw usageError('--at needs `latest` as the backup', `--at finds the backup itself: use latest instead of ${reference}`);
+    throw usageError('--at requires `latest` as the backup', `--at selects the backup automatically: use latest instead of ${reference}`);
   }
   if (revision === undefined || catalog === undefined || isFileReference(reference)) return undefined;
   const backup = findBackup(catalog, reference);

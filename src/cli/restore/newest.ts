@@ -1,4 +1,4 @@
-/** Finds the data that a plan of `--latest` uses: that of a member, if it is newer than the backups. */
+/** Chooses the data for a `--latest` plan. A member's data is used if it is newer than the backups. */
 import { randomBytes } from 'node:crypto';
 import { readStoredChanges, type StoredSegment } from '../../changes/stored.ts';
 import type { ClusterConfig } from '../../config/types.ts';
@@ -21,13 +21,13 @@ import { backupBefore, planElsewhere } from './sources.ts';
 
 export interface Newest {
   readonly judged?: JudgedSources | undefined;
-  /** With other data than the newest backup as its source. */
+  /** Set if the source is something other than the newest backup. */
   readonly order?: RestoreOrder | undefined;
-  /** The newest data is on another machine. */
+  /** Set if the newest data is on another host. */
   readonly elsewhere?: Answer | undefined;
 }
 
-/** The old directory is kept, but the cluster would go back. */
+/** Warns if the data directory is newer than the backup. The old directory is kept, but the cluster would be rolled back. */
 export async function noteNewer(invocation: Invocation, order: RestoreOrder, inputs: RestoreInputs): Promise<void> {
   if (!isForNewest(order)) return;
   const judged = await findNewest(invocation, order, { ...inputs, access: undefined });
@@ -41,7 +41,7 @@ function isForNewest({ source }: RestoreOrder): boolean {
   return source.latest === true || source.reference === 'latest';
 }
 
-/** Only `--latest` leaves the choice of the data to the plan. */
+/** Only `--latest` lets the plan choose the data. */
 export async function newestFor(
   invocation: Invocation,
   order: RestoreOrder,
@@ -57,7 +57,7 @@ export async function newestFor(
   return { judged, order: used.order };
 }
 
-/** The Jobs of a StatefulSet read backups, not disks. The last parameter is as in {@link planCommand}. */
+/** The restore Jobs of a StatefulSet read backups, not disks. For the last parameter, see {@link planCommand}. */
 export async function newestForPods(
   invocation: Invocation,
   order: RestoreOrder,
@@ -84,7 +84,7 @@ export function storeFlags({ options }: Invocation, { stores }: RestoreInputs): 
   return [...own, ...givenFlags(options, 'cluster', READ_BACKUPS, given)];
 }
 
-/** Adds the flags with which this command was called, for another command of the plan. */
+/** Returns a function that builds another command of the plan with the flags of the current invocation. */
 export function wardenFor(
   { options, loaded }: Invocation,
   { stores }: RestoreInputs,
@@ -102,7 +102,7 @@ export function wardenFor(
   return (...words) => command('etcd-warden', ...words, ...flags);
 }
 
-/** @returns undefined while the cluster has a quorum */
+/** @returns undefined while the cluster has quorum */
 async function findNewest(
   invocation: Invocation,
   { dataDir, walDir }: Pick<RestoreOrder, 'dataDir' | 'walDir'>,
@@ -110,16 +110,16 @@ async function findNewest(
 ): Promise<JudgedSources | undefined> {
   const { signal, progress } = invocation.context;
   const elsewhere = listOption(invocation, 'survivor').map(parseAnswer);
-  progress({ step: 'look', message: 'looking for the newest data' });
+  progress({ step: 'look', message: 'searching for the newest data' });
   const segments = async (): Promise<readonly StoredSegment[]> =>
     catalog === undefined ? [] : (await readStoredChanges(changeStores, catalog.cluster, signal)).segments;
   return newestData({ access, catalog, segments, dataDir, walDir, elsewhere }, signal);
 }
 
-/** What a plan uses instead of the newest backup. */
+/** The source that a plan uses instead of the newest backup. */
 interface NewestSource {
   readonly source: DataSource;
-  /** Undefined if its disk is on another machine. */
+  /** Undefined if the disk is on another host. */
   readonly order: RestoreOrder | undefined;
 }
 
@@ -140,7 +140,7 @@ function sourceToUse(
     ...etcdFor(undefined, settings, stateDir),
     planned: true,
   };
-  // The new members take the place of the old ones, also where no option names it.
+  // The new members reuse the paths of the old members, even if no option specifies them.
   const places = {
     dataDir: order.dataDir ?? patternOf(disk.dataDir, best.name),
     walDir: order.walDir ?? (disk.walDir === undefined ? undefined : patternOf(disk.walDir, best.name)),
@@ -148,7 +148,7 @@ function sourceToUse(
   return { source: best, order: plannedOrder({ ...order, ...places }, member) };
 }
 
-/** All machines of one plan must use one token, and the file from which it could be derived does not exist yet. */
+/** All hosts in a plan must use the same token, and the file from which it could be derived does not exist yet. */
 function plannedOrder(order: RestoreOrder, member: DataDirOrder): RestoreOrder {
   return {
     ...order,

@@ -8,15 +8,15 @@ function order(options: Readonly<Record<string, unknown>>, cluster?: ClusterConf
   return restoreOrder({ arguments: words, options }, cluster, '/var/lib/etcd-warden');
 }
 
-/** As a configuration without a file, of variables alone. */
+/** Builds a configuration from environment variables only, without a file. */
 function configured(env: Readonly<Record<string, string>>): ClusterConfig {
   return Object.values(loadConfig({ env, uses: [] }).config.clusters)[0]!;
 }
 
 const usage = (message: string): unknown => expect.objectContaining({ code: 'usage', message: expect.stringContaining(message) as string });
 
-describe('the flags of restore', () => {
-  test('a backup alone makes one member, with defaults for everything else', () => {
+describe('restore flags', () => {
+  test('a backup without flags restores one member with default settings', () => {
     expect(order({}, undefined, 'latest')).toEqual({
       source: { reference: 'latest', latest: false, at: undefined, revision: undefined },
       store: undefined,
@@ -38,14 +38,14 @@ describe('the flags of restore', () => {
     });
   });
 
-  test('a slash or a dot means a file, and flags for stores do not work with it', () => {
+  test('a reference with a slash or a dot is a file, and store flags are rejected with it', () => {
     expect(order({ revision: '7' }, undefined, './snapshot.db').source).toEqual({ file: './snapshot.db', revision: 7n });
     expect(fileNamed({ arguments: ['2026-11-22T10:00:00.123'], options: {} })).toBeUndefined();
     for (const name of ['latest', 'at', 'store'])
       expect(() => order({ [name]: 'x' }, undefined, 'a.db')).toThrow(usage(`--${name} does not work with a file`));
   });
 
-  test('flags of etcdutl work too', () => {
+  test('etcdutl flags are accepted', () => {
     const { members, token } = order({
       name: ['m1'],
       member: ['m2'],
@@ -57,7 +57,7 @@ describe('the flags of restore', () => {
     expect(token).toBe('mine');
   });
 
-  test('--bump-revision, --mark-compacted and --no-bump', () => {
+  test('--bump-revision, --mark-compacted and --no-bump control the revision bump', () => {
     const bump = (options: Readonly<Record<string, unknown>>): unknown => order(options).content.bump;
     expect(bump({ bump: true })).toBe('auto');
     expect(bump({ bump: false })).toBe('none');
@@ -67,10 +67,10 @@ describe('the flags of restore', () => {
     expect(() => bump({ bump: false, bumpRevision: '5' })).toThrow(usage('--no-bump does not work with --bump-revision'));
     expect(() => bump({ bump: false, markCompacted: true })).toThrow(usage('--no-bump does not work with --mark-compacted'));
     for (const count of ['0', '-1', '1e9', '1000000000000000000000'])
-      expect(() => bump({ bumpRevision: count })).toThrow(usage('--bump-revision must be a whole number'));
+      expect(() => bump({ bumpRevision: count })).toThrow(usage('--bump-revision must be an integer'));
   });
 
-  test('empty paths and prefixes are errors', () => {
+  test('empty paths and prefixes are rejected', () => {
     expect(order({ only: ['/a', '/ü'], without: ['/a/b'] }).content).toMatchObject({
       only: [Buffer.from('/a'), Buffer.from('/ü')],
       without: [Buffer.from('/a/b')],
@@ -80,15 +80,15 @@ describe('the flags of restore', () => {
     for (const name of ['only', 'without']) expect(() => order({ [name]: [''] })).toThrow(usage(`--${name} needs a prefix`));
   });
 
-  test('a token works without --attempt, and without spaces', () => {
+  test('a token must not contain spaces or be combined with --attempt', () => {
     expect(order({ attempt: '3' }).attempt).toBe(3);
-    expect(() => order({ attempt: '0' })).toThrow(usage('--attempt must be a whole number, at least 1'));
+    expect(() => order({ attempt: '0' })).toThrow(usage('--attempt must be an integer of at least 1'));
     expect(() => order({ attempt: '2', initialClusterToken: 'x' })).toThrow(usage('--attempt does not work with --initial-cluster-token'));
     for (const token of ['', 'a b'])
       expect(() => order({ initialClusterToken: token })).toThrow(usage('must not be empty or contain spaces'));
   });
 
-  test('wrong choices are errors', () => {
+  test('invalid choices are rejected', () => {
     expect(order({ builder: 'native', platform: 'rke2', etcdutl: 'etcdutl' })).toMatchObject({
       builder: 'native',
       platform: 'rke2',
@@ -99,7 +99,7 @@ describe('the flags of restore', () => {
     expect(() => order({ platform: 'docker' })).toThrow(usage('--platform must be one of'));
   });
 
-  test('without a flag, the configuration applies', () => {
+  test('the configuration applies where no flag is given', () => {
     const cluster = configured({
       ETCD_WARDEN_INITIAL_CLUSTER: 'm1=http://a:2380',
       ETCD_WARDEN_WAL_DIR: '/wal',

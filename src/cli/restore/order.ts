@@ -1,4 +1,4 @@
-/** Reads the flags of `restore`. Those of `etcdutl snapshot restore` work too. */
+/** Parses the flags of `restore`. The flags of `etcdutl snapshot restore` are also accepted. */
 import { resolve } from 'node:path';
 import type { ClusterConfig } from '../../config/types.ts';
 import { usageError } from '../../errors.ts';
@@ -12,13 +12,13 @@ import type { Invocation } from '../verb.ts';
 
 type Given = Pick<Invocation, 'arguments' | 'options'>;
 
-/**
- * A week with 1500 writes a second: more than any cluster writes between the backup and the
- * restore.
- */
+/** This covers one week at 1500 writes per second, which is more than any cluster writes between the backup and the restore. */
 const USUAL_BUMP = 1_000_000_000n;
 
-/** @param cluster its settings apply where a flag is missing. @throws WardenError `usage` */
+/**
+ * @param cluster provides the settings for flags that are not given
+ * @throws WardenError `usage`
+ */
 export function restoreOrder(given: Given, cluster: ClusterConfig | undefined, stateDir: string): RestoreOrder {
   const { options } = given;
   const settings = cluster?.restore;
@@ -35,7 +35,7 @@ export function restoreOrder(given: Given, cluster: ClusterConfig | undefined, s
           : { file, revision },
     store: textOption(given, 'store'),
     members: {
-      // A repeated flag makes a list.
+      // A repeated flag is parsed as a list.
       initialCluster: textOption(given, 'initialCluster') ?? (listOption(given, 'initialCluster').join(',') || settings?.initialCluster),
       members: [...listOption(given, 'member'), ...listOption(given, 'name')],
       advertised: textOption(given, 'initialAdvertisePeerUrls'),
@@ -63,12 +63,12 @@ export function restoreOrder(given: Given, cluster: ClusterConfig | undefined, s
   };
 }
 
-/** Without a slash, it is a program on the PATH. */
+/** A name without a slash is looked up on the PATH. */
 function programOf(name: string | undefined): string | undefined {
   return name?.includes('/') === true ? resolve(name) : name;
 }
 
-/** Undefined without `--from-data-dir`. */
+/** Returns undefined without `--from-data-dir`. */
 function memberDirectory(given: Given, cluster: ClusterConfig | undefined, stateDir: string): DataDirOrder | undefined {
   const path = pathOf(given, 'fromDataDir');
   const walDir = pathOf(given, 'fromWalDir');
@@ -76,12 +76,18 @@ function memberDirectory(given: Given, cluster: ClusterConfig | undefined, state
   if (path === undefined) {
     const alone = ['fromWalDir', 'etcd', 'onto'].find((name) => given.options[name] !== undefined);
     if (alone === undefined) return undefined;
-    throw usageError(`--${flagOf(alone)} also needs --from-data-dir`, 'it names the data directory of a member that no longer runs');
+    throw usageError(
+      `--${flagOf(alone)} also needs --from-data-dir`,
+      '--from-data-dir specifies the data directory of a member that is no longer running',
+    );
   }
   const onto = textOption(given, 'onto');
   const other = given.arguments[0] ?? ['latest', 'at', 'store'].find((name) => given.options[name] !== undefined);
   if (other !== undefined)
-    throw usageError('the data is named in two ways', `give either --from-data-dir or ${given.arguments[0] ?? `--${other}`}`);
+    throw usageError(
+      'two sources were specified for the restore',
+      `specify either --from-data-dir or ${given.arguments[0] ?? `--${other}`}`,
+    );
   return {
     path: resolve(path),
     walDir: walDir === undefined ? undefined : resolve(walDir),
@@ -91,7 +97,10 @@ function memberDirectory(given: Given, cluster: ClusterConfig | undefined, state
   };
 }
 
-/** The etcd that applies the log of a member, and where it works. @param named by the user */
+/**
+ * Returns the etcd binary that applies a member's WAL, and its scratch directory.
+ * @param named the binary that the user specified
+ */
 export function etcdFor(
   named: string | undefined,
   cluster: ClusterConfig | undefined,
@@ -100,15 +109,15 @@ export function etcdFor(
   return { etcd: programOf(named ?? cluster?.drill.etcd), folder: cluster?.drill.folder ?? stateDir };
 }
 
-/** Undefined if a backup is restored, not a file. */
+/** Returns the snapshot file to restore, or undefined if a backup is restored. */
 export function fileNamed({ arguments: [reference], options }: Given): string | undefined {
   if (reference === undefined || !isFileReference(reference)) return undefined;
   const other = ['latest', 'at', 'store'].find((name) => options[name] !== undefined);
   if (other === undefined) return reference;
-  throw usageError(`--${other} does not work with a file`, `${reference} means a file, because it contains a slash or a dot`);
+  throw usageError(`--${other} does not work with a file`, `${reference} is treated as a file because it contains a slash or a dot`);
 }
 
-/** An empty prefix would mean every key. */
+/** An empty prefix would match every key. */
 function prefixesOf(given: Given, name: 'only' | 'without'): Buffer[] {
   const prefixes = listOption(given, name);
   if (prefixes.includes('')) throw usageError(`--${name} needs a prefix that is not empty`);
@@ -123,8 +132,8 @@ function bumpOf(given: Given): Content['bump'] {
     throw usageError(`--no-bump does not work with --${by === undefined ? 'mark-compacted' : 'bump-revision'}`);
   }
   if (by !== undefined) return { by };
-  // Raised revisions are always marked, because watchers would wait forever otherwise.
-  if (mark) throw usageError('--mark-compacted also needs --bump-revision', `--bump-revision ${USUAL_BUMP} is usual`);
+  // Bumped revisions are always marked as compacted, because watchers would otherwise wait forever.
+  if (mark) throw usageError('--mark-compacted also needs --bump-revision', `--bump-revision ${USUAL_BUMP} is a typical value`);
   return 'auto';
 }
 
@@ -132,18 +141,15 @@ function tokenOf(given: Given): string | undefined {
   const token = textOption(given, 'initialClusterToken');
   if (token === undefined) return undefined;
   if (token === '' || /[\s\0]/u.test(token))
-    throw usageError(
-      '--initial-cluster-token must not be empty or contain spaces',
-      'without this flag, every machine derives the same token',
-    );
+    throw usageError('--initial-cluster-token must not be empty or contain spaces', 'without this flag, every host derives the same token');
   if (given.options['attempt'] !== undefined)
     throw usageError('--attempt does not work with --initial-cluster-token', 'use a new token for each attempt');
   return token;
 }
 
-/** An empty path, for example from an unset variable, would mean the current folder. */
+/** An empty path, for example from an unset environment variable, would resolve to the current directory. */
 function pathOf(given: Given, name: 'dataDir' | 'walDir' | 'fromDataDir' | 'fromWalDir'): string | undefined {
   const path = textOption(given, name);
   if (path !== '') return path;
-  throw usageError(`--${flagOf(name)} needs a path that is not empty`, 'check whether the variable is set');
+  throw usageError(`--${flagOf(name)} needs a path that is not empty`, 'check whether the environment variable is set');
 }

@@ -14,7 +14,7 @@ function given(options: Readonly<Record<string, unknown>>): string[] {
   ];
 }
 
-test('the commands of a plan work in every folder', () => {
+test('the commands in a plan work from any directory', () => {
   expect(given({ config: 'warden.yaml', cluster: 'prod', cacert: '../pki/ca.crt', user: 'root' })).toEqual(
     '--config /home/ops/warden.yaml --cluster prod --cacert /home/pki/ca.crt --user root'.split(' '),
   );
@@ -23,14 +23,14 @@ test('the commands of a plan work in every folder', () => {
   );
 });
 
-test('the name of a store comes before the name of a folder', () => {
+test('a store name takes precedence over a directory name', () => {
   expect(given({ from: ['backups'] })).toEqual(['--from', '/home/ops/backups']);
   expect(
     givenFlags({ from: ['backups'] }, 'call', ['from'], { folder: '/home/ops', stores: [{ ...stores[0]!, name: 'backups' }] }),
   ).toEqual(['--from', 'backups']);
 });
 
-test('a second plan for the same pods has all flags that shaped the first one', () => {
+test('a second plan for the same pods gets all flags that affected the first plan', () => {
   expect(ownFlags({ plan: true, latest: true, manifest: ['a.yaml'] })).toEqual([]);
   const shaped = { image: 'w:1', initialCluster: ['a=http://a:1'], dataDir: '/data/{member}', only: ['/a', '/b'], acceptUnsigned: true };
   expect(ownFlags({ ...shaped, bump: false }).join(' ')).toBe(

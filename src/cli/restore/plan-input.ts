@@ -1,4 +1,4 @@
-/** Collects what the plan of a restore needs to know. */
+/** Collects the input for a restore plan. */
 import { resolve } from 'node:path';
 import type { Backup } from '../../catalog/types.ts';
 import { flagOptions } from '../../config/flags.ts';
@@ -8,7 +8,7 @@ import type { PreparedRestore, RestoreInputs, RestoreOrder } from '../../restore
 import type { Store } from '../../store/types.ts';
 import type { Invocation } from '../verb.ts';
 
-/** Flags that the commands of the plan repeat. */
+/** These flags are passed on to the commands in the plan. */
 export const READ_BACKUPS = ['identity-file', 'signing-trusted'];
 export const REACH_ETCD = ['cacert', 'cert', 'key', 'tls-server-name', 'insecure-skip-tls-verify', 'user', 'password-file'];
 
@@ -21,8 +21,7 @@ export function planInput(
   const { request, minor, builder, platform, everyTarget } = prepared;
   const given = (scope: FlagScope, names?: readonly string[]): string[] =>
     givenFlags(options, scope, names, { folder: order.folder, stores: inputs.stores });
-  // If no peer URL belongs to this machine, names may be resolved differently here: then nothing is
-  // known.
+  // If no peer URL belongs to this host, names may resolve differently here, so it is unknown which members are local.
   const someHere = everyTarget.some(({ here }) => here);
   return {
     time: context.now().toISOString(),
@@ -30,7 +29,7 @@ export function planInput(
     cluster: request.cluster,
     tokenGiven: order.token !== undefined,
     attempt: order.attempt,
-    // Every machine must add the same changes.
+    // Every host must apply the same changes.
     content: { ...request.content, revision: prepared.chosen?.moment?.revision ?? request.content.revision },
     minor: minor.minor,
     minorReason: minor.reason,
@@ -99,7 +98,7 @@ function segmentsOn(store: string, chosen: PreparedRestore['chosen']): string[] 
   return [...segments, ...others].filter(({ stores }) => stores.includes(store)).map(({ key }) => key);
 }
 
-/** They change the members, their places, or the data. */
+/** These flags affect the members, their paths, or the data. */
 const SHAPING = [
   'image',
   'credentials',
@@ -117,7 +116,7 @@ const SHAPING = [
   'accept-unsigned',
 ];
 
-/** Flags of `restore` itself that another plan for the same StatefulSet needs too. */
+/** Returns the `restore` flags that another plan for the same StatefulSet also needs. */
 export function ownFlags(options: Invocation['options']): string[] {
   const flags = SHAPING.flatMap((name) => {
     const value = options[name.replaceAll(/-([a-z])/g, (_, letter: string) => letter.toUpperCase())];
@@ -130,9 +129,9 @@ export function ownFlags(options: Invocation['options']): string[] {
 type FlagScope = 'call' | 'store' | 'cluster';
 
 /**
- * The given flags as words of a command line. Paths become absolute, so that the commands work in
- * every folder.
- * @param names default: all flags of the scope
+ * Converts the given flags back to command-line arguments. Paths become absolute, so that the commands work from any
+ * directory.
+ * @param names defaults to all flags of the scope
  */
 export function givenFlags(
   options: Invocation['options'],
@@ -143,7 +142,7 @@ export function givenFlags(
   const absolute = (flags: string, text: string): string => {
     const path = resolve(folder, text);
     if (flags.endsWith('<path>')) return path;
-    // The name of a configured store comes before the name of a folder.
+    // The name of a configured store takes precedence over a directory name.
     const isFolder =
       !stores.some(({ name }) => name === text) && stores.some(({ kind, location }) => kind === 'local' && location === path);
     return flags.endsWith('<store>') && isFolder ? path : text;

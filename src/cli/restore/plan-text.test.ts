@@ -9,8 +9,11 @@ import { planText, remainingText } from './plan-text.ts';
 const textOf = (plan: RestorePlan): string => render(planText(plan), Infinity);
 const text = (changes: Partial<PlanInput> = {}, members?: string): string => textOf(planRestore(plannedInput(changes, members)));
 
-describe('the text of a plan', () => {
-  test('shows what will be made, then the steps, then what no snapshot has', () => {
+/** Matches each numbered title, including a last word `host` that wraps to the next line. */
+const STEP_TITLES = /^\d+\. .*(?:\n +host)?$/gmu;
+
+describe('the plan text', () => {
+  test('shows a summary, then the steps, then what no snapshot contains', () => {
     const source = plannedSource({ askedTime: '2026-11-22T11:30:00.000Z' });
     expect(text({ platform: 'systemd', source }, 'm1=http://10.0.0.1:2380')).toMatchInlineSnapshot(`
       "backup      20261122T100000123Z-k3f9qa of main
@@ -23,40 +26,41 @@ describe('the text of a plan', () => {
       builder     native: no etcdutl was found
       token       restore-11a379cb7a5eaa83b256a882 (derived from the backup, the initial cluster and
                   attempt 1)
-      cluster id  8d1edecfa8453111
+      cluster ID  8d1edecfa8453111
       members     m1 91f863d6e6547fec http://10.0.0.1:2380
-      revisions   not raised: the backup has no keys of Kubernetes. If other clients cache revisions, use
-                  --bump-revision.
+      revisions   not bumped: the backup contains no Kubernetes keys. If other clients cache revisions,
+                  use --bump-revision.
 
-      warning: the backup is older than the requested time, and lacks all later changes
-      warning: the client URLs are a guess, beside the ports of the peers: change them if needed
+      warning: the backup is older than the requested time, and is missing all later changes
+      warning: the client URLs are guessed from the peer ports: change them if needed
 
       1. stop everything that writes to this cluster, wherever its clients run
-         the restore would lose new writes, and clients would act on a half-restored cluster
+         new writes would be lost in the restore, and clients would act on a partially restored cluster
 
-      2. stop every etcd of the old cluster, on each member's machine
-         stop all of them before the first restore: a running member uses its directory and its ports, and
-         serves old data
+      2. stop etcd on every member of the old cluster, on each member's host
+         stop all members before the first restore: a running member holds its data directory and ports,
+         and serves old data
 
           systemctl stop etcd
           ! systemctl is-active etcd
 
          prints: "inactive"
 
-      3. restore, on this machine (m1)
-         builds the new directory beside the old one, and verifies the backup. Only then the new directory
-         takes its place, and the old one is kept
+      3. restore, on this host (m1)
+         the restore builds the new data directory next to the old one and verifies the backup. Only then
+         does it swap in the new directory. The old directory is kept
 
           etcd-warden restore 20261122T100000123Z-k3f9qa --from /var/backups/etcd --member m1 --initial-cluster m1=http://10.0.0.1:2380 --data-dir /var/lib/etcd --etcd-version 3.6 --replace
 
          prints: "m1 is ready in /var/lib/etcd"
 
-      4. check that etcd starts with these settings, on this machine (m1)
-         etcd reads the initial-* settings only if it does not find the restored directory. With
-         \`existing\`, it then copies the data from the others, or does not start. With \`new\`, it would
-         serve an empty database without any error
-         note: etcd refuses a setting that is both a flag and a variable, such as --name and ETCD_NAME
-         note: these must be set; keep the others, such as certificates and quota
+      4. check that etcd starts with these settings, on this host (m1)
+         etcd reads the initial-* settings only if it does not find the restored data directory. In that
+         case, with \`existing\` it copies the data from the other members or fails to start. With \`new\` it
+         would serve an empty database without any error
+         note: etcd rejects a setting that is given as both a flag and an environment variable, such as
+         --name and ETCD_NAME
+         note: these settings must be set; keep all other settings, such as certificates and the quota
 
           --name=m1
           --data-dir=/var/lib/etcd
@@ -68,36 +72,37 @@ describe('the text of a plan', () => {
           --initial-cluster-token=restore-11a379cb7a5eaa83b256a882
           --initial-cluster-state=existing
 
-      5. start every etcd, on each member's machine
+      5. start etcd on every member, on each member's host
          a single member serves clients as soon as it has started
 
           systemctl start --no-block etcd
 
-      6. check the restored cluster, on this machine (m1)
-         compares members, alarms, revision and HashKV of every member with the restore record. The
-         cluster is restored only if this succeeds
+      6. check the restored cluster, on this host (m1)
+         the check compares the member list, alarms, revision and HashKV of every member with the restore
+         record. The cluster is restored only if the check succeeds
 
           etcd-warden restore --check --endpoints http://10.0.0.1:2379 --record /var/lib/etcd.restore.json
 
          prints: "restored: the member of cluster ...", and exit code 0
 
       7. start the clients, wherever they run
-         not before the check, which cannot tell new writes from wrong data
+         do this only after the check, which cannot distinguish new writes from incorrect data
 
-      8. some days later, if all is well: remove the old directories, on each member's machine
-         until then, they are the way back. They hold all data of the old cluster
+      8. after a few days, if the cluster is healthy: remove the old data directories, on each member's
+         host
+         until then, you need them to roll back. They contain all data of the old cluster
 
           find /var/lib -maxdepth 2 -name '*.before-restore-*'
 
       Not in any snapshot:
-      - the PKI of etcd: the CA, and each member's server, peer and client certificates with their keys
+      - the etcd PKI: the CA, and each member's server, peer and client certificates with their keys
         (the paths in --trusted-ca-file, --cert-file, --key-file and the --peer-* flags of etcd)
-      - the settings of etcd: quota, compaction, listen URLs, ... (its unit, environment file or
+      - the etcd settings: quota, compaction, listen URLs, ... (its unit, environment file or
         configuration file)"
     `);
   });
 
-  test('wraps everything except for commands at 100 columns', () => {
+  test('wraps everything except commands at 100 columns', () => {
     for (const platform of PLATFORMS)
       for (const kubernetes of [true, undefined]) {
         const plan = planRestore(
@@ -111,18 +116,18 @@ describe('the text of a plan', () => {
       }
   });
 
-  test('numbers steps of several members once', () => {
+  test('gives a step that covers several members a single number', () => {
     const plan = text();
-    expect(plan.match(/^\d+\. .*$/gmu)).toEqual([
-      '1. copy the backup to the machines that cannot read it',
+    expect(plan.match(STEP_TITLES)).toEqual([
+      '1. copy the backup to the hosts that cannot read it',
       '2. stop everything that writes to this cluster, wherever its clients run',
-      "3. stop every etcd of the old cluster, on each member's machine",
+      "3. stop etcd on every member of the old cluster, on each member's host",
       '4. restore',
       '5. check that etcd starts with these settings',
-      "6. start every etcd, on each member's machine",
-      '7. check the restored cluster, on this machine (m1)',
+      "6. start etcd on every member, on each member's host",
+      '7. check the restored cluster, on this host (m1)',
       '8. start the clients, wherever they run',
-      "9. some days later, if all is well: remove the old directories, on each member's machine",
+      "9. after a few days, if the cluster is healthy: remove the old data directories, on each member's\n   host",
     ]);
     expect(plan).toContain('\n   on m2 (10.0.0.2)\n\n    etcd-warden restore ');
   });
@@ -144,40 +149,40 @@ describe('the text of a plan', () => {
       'revision    7',
       'size        256 MiB, encrypted',
     ]);
-    expect(text({ source, tokenGiven: true })).toContain('(as given)');
+    expect(text({ source, tokenGiven: true })).toContain('(as specified)');
     expect(text({ source: { ...source, revision: undefined } })).not.toContain('revision    7');
-    expect(text({ source: { ...source, compactRevision: '0' } })).toContain('revision    7 (with all history)');
+    expect(text({ source: { ...source, compactRevision: '0' } })).toContain('revision    7 (with full history)');
   });
 
-  test('shows that the backup is later than the requested time', () => {
+  test('shows that the backup is newer than the requested time', () => {
     expect(text({ source: plannedSource({ askedTime: '2026-11-22T09:00:00.123Z' }) })).toContain('1h after the requested time');
   });
 
-  test('shows how far revisions are raised, and when', () => {
+  test('shows by how much revisions are bumped, and under which condition', () => {
     expect(text({ source: plannedSource({ kubernetes: true }) })).toContain(
-      'revisions   raised by 1000000000, from 12345 to 1000012345: the backup has',
+      'revisions   bumped by 1000000000, from 12345 to 1000012345: the backup contains',
     );
     expect(text({ source: plannedSource({ kubernetes: undefined, revision: undefined }) })).toContain(
-      'revisions   raised by 1000000000, if the backup has keys of Kubernetes',
+      'revisions   bumped by 1000000000, if the backup contains Kubernetes keys',
     );
   });
 
   test('shows how to restore without etcd-warden, or why that is impossible', () => {
-    expect(text()).toContain('On a machine without etcd-warden, use etcdutl instead of `etcd-warden restore`');
-    expect(text({ source: plannedSource({ kubernetes: true }) })).toContain('etcdutl cannot restore the member: the restore raises');
-    expect(text({}, 'm1=http://10.0.0.1:2380')).not.toContain('On a machine without etcd-warden');
+    expect(text()).toContain('On a host without etcd-warden, use etcdutl instead of `etcd-warden restore`');
+    expect(text({ source: plannedSource({ kubernetes: true }) })).toContain('etcdutl cannot restore the member: the restore bumps');
+    expect(text({}, 'm1=http://10.0.0.1:2380')).not.toContain('On a host without etcd-warden');
   });
 });
 
 describe('the remaining steps for a restored member', () => {
-  test('are the steps after its restore, without those of other members', () => {
+  test('are the steps after its restore, excluding the steps of other members', () => {
     const left = render(remainingText(planRestore(plannedInput({ platform: 'plain' })), ['m2']), Infinity);
-    expect(left.match(/^\d+\. .*$/gmu)).toEqual([
-      "1. check that etcd starts with these settings, on each member's machine",
-      '2. start every etcd, on m2 (10.0.0.2)',
-      '3. check the restored cluster, on this machine (m1)',
+    expect(left.match(STEP_TITLES)).toEqual([
+      "1. check that etcd starts with these settings, on each member's host",
+      '2. start etcd on every member, on m2 (10.0.0.2)',
+      '3. check the restored cluster, on this host (m1)',
       '4. start the clients, wherever they run',
-      "5. some days later, if all is well: remove the old directories, on each member's machine",
+      "5. after a few days, if the cluster is healthy: remove the old data directories, on each member's\n   host",
     ]);
     expect(left).not.toContain('--name=m1');
   });

@@ -1,10 +1,10 @@
-/** The plan of a restore. Commands are never wrapped, so that they can be copied. */
+/** Formats a restore plan. Commands are never wrapped, so that they can be copied. */
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
 import type { PlanStep, RestorePlan } from '../../restore/plan/types.ts';
 import { commandsText, hanging, noteText, stepsText } from '../output/steps.ts';
 import { fields, indented, render, type Text } from '../output/text.ts';
 
-/** Long lines would be hard to read, also in a file or on a wide terminal. */
+/** Longer lines would be hard to read, even in a file or on a wide terminal. */
 const WIDTH = 100;
 const INDENT = 3;
 
@@ -21,13 +21,13 @@ export function planText(plan: RestorePlan): Text {
   ]);
 }
 
-/** What is left to do on this machine after the restore of these members. */
+/** Formats the steps that remain on this host after these members have been restored. */
 export function remainingText(plan: RestorePlan, members: readonly string[]): Text {
   return narrow(stepsText(remainingSteps(plan, members)));
 }
 
 export function remainingSteps({ steps, platform }: RestorePlan, members: readonly string[]): PlanStep[] {
-  // A Job restores one volume of a StatefulSet. Only the plan that made it knows the others.
+  // A Job restores one volume of a StatefulSet. Only the plan that created the Job knows the other volumes.
   if (platform.name === 'statefulset') return [];
   const later = steps.slice(steps.findLastIndex(({ name }) => name === 'restore') + 1);
   return later.filter(({ member }) => member === undefined || members.includes(member));
@@ -58,12 +58,12 @@ function summaryOf(plan: RestorePlan): [string, Text][] {
     ['platform', `${platform.name}: ${platform.reason}`],
     ['etcd', `${etcd.minor}: ${etcd.reason}`],
   ];
-  const origin = tokenFrom === 'given' ? 'as given' : `derived from the backup, the initial cluster and attempt ${attempt}`;
+  const origin = tokenFrom === 'given' ? 'as specified' : `derived from the backup, the initial cluster and attempt ${attempt}`;
   if (members.length > 0)
     rows.push(
       ['builder', `${builder.name}: ${builder.reason}`],
       ['token', `${token} (${origin})`],
-      ['cluster id', clusterId],
+      ['cluster ID', clusterId],
       ['members', members.map(({ name, id, peerUrls }) => `${name} ${id} ${peerUrls.join(',')}`)],
     );
   rows.push(['revisions', raisedText(plan.revisions)]);
@@ -77,26 +77,29 @@ function takenText({ time, gapMs, askedTime }: RestorePlan['source']): string | 
 
 function revisionText({ revision, compactRevision }: RestorePlan['source']): string | undefined {
   if (revision === undefined || compactRevision === undefined) return revision;
-  return `${revision} (${BigInt(compactRevision) < 1n ? 'with all history' : `history since ${compactRevision}`})`;
+  return `${revision} (${BigInt(compactRevision) < 1n ? 'with full history' : `history since ${compactRevision}`})`;
 }
 
 function raisedText({ raised, by, from, to, why }: RestorePlan['revisions']): string {
-  if (raised === 'no') return `not raised: ${why}`;
+  if (raised === 'no') return `not bumped: ${why}`;
   const range = from === undefined || to === undefined ? '' : `, from ${from} to ${to}`;
-  return `raised${by === undefined ? '' : ` by ${by}`}${range}${raised === 'yes' ? ':' : ','} ${why}`;
+  return `bumped${by === undefined ? '' : ` by ${by}`}${range}${raised === 'yes' ? ':' : ','} ${why}`;
 }
 
-/** For machines without etcd-warden. */
+/** Formats the instructions for hosts without etcd-warden. */
 function withoutWarden({ members, jobs }: RestorePlan): Text {
   if (jobs !== undefined) return undefined;
   const others = members.filter(({ here }) => here !== true);
   const reason = others.map(({ etcdutl }) => (etcdutl.possible ? undefined : etcdutl.reason)).find((one) => one !== undefined);
   if (reason !== undefined)
-    return [`On a machine without etcd-warden, etcdutl cannot restore the member: ${reason}. Restore it here, and copy its directory.`, ''];
+    return [
+      `On a host without etcd-warden, etcdutl cannot restore the member: ${reason}. Restore the member on this host, and copy its data directory.`,
+      '',
+    ];
   const ways = others.flatMap(({ name, host, etcdutl }) => (etcdutl.possible ? [{ name, host, ...etcdutl }] : []));
   if (ways.length === 0) return undefined;
   return [
-    'On a machine without etcd-warden, use etcdutl instead of `etcd-warden restore`:',
+    'On a host without etcd-warden, use etcdutl instead of `etcd-warden restore`:',
     indented(
       [ways[0]!.notes.map(noteText), ways.map(({ name, host, commands }) => ['', `${name} (${host})`, commandsText(commands)])],
       INDENT,

@@ -29,35 +29,35 @@ function textOf(preview: Preview, detail: 'names' | 'summary' = 'summary'): stri
   return render(previewText(preview, detail, command), 2_000);
 }
 
-describe('the text of a preview', () => {
-  test('begins with the age of the data and the number of changes', () => {
+describe('the preview text', () => {
+  test('starts with the age of the data and the number of changes', () => {
     expect(textOf(previewed([['/app/a', 'gone']]))).toMatch(
       /^The data is 1h old \(2026-11-22T10:00:00.000Z\)\. The restore would undo 1 change, compared with the running cluster at revision 20\.$/m,
     );
     expect(textOf(previewed([]))).toMatch(/would undo nothing, compared with/);
   });
 
-  test('tells what makes the comparison less certain', () => {
+  test('reports what makes the comparison less reliable', () => {
     expect(textOf(previewed([], { with: { ...CLUSTER, quorum: false, sameHistory: false } }))).toContain(
-      'at revision 20 (it has no quorum, so its newest changes may be missing; the values were compared, because it may have another history than the backup).',
+      'at revision 20 (it has no quorum, so its newest changes may be missing; values were compared, because its history may differ from that of the backup).',
     );
     expect(textOf(previewed([], { with: { ...CLUSTER, kind: 'database', name: '/srv/db', quorum: false } }))).toContain(
-      'compared with /srv/db on this machine at revision 20.',
+      'compared with /srv/db on this host at revision 20.',
     );
-    const refused = { ...CLUSTER, kind: 'database', name: '/srv/db', quorum: false, refusal: 'etcd refuses user root' } as const;
-    expect(textOf(previewed([], { with: refused }))).toContain('/srv/db on this machine at revision 20 (etcd refuses user root).');
+    const refused = { ...CLUSTER, kind: 'database', name: '/srv/db', quorum: false, refusal: 'etcd rejects user root' } as const;
+    expect(textOf(previewed([], { with: refused }))).toContain('/srv/db on this host at revision 20 (etcd rejects user root).');
   });
 
-  test('names the part that was compared in time', () => {
+  test('reports which part was compared before the timeout', () => {
     const late = (part: NonNullable<Preview['compared']>['part']): string =>
-      textOf({ ...previewed([], { part }), error: { code: 'timeout', message: 'the comparison did not end within 20s' } });
+      textOf({ ...previewed([], { part }), error: { code: 'timeout', message: 'the comparison did not finish within 20s' } });
     expect(late({ volumesAndNodes: true, before: Buffer.from('/registry/pods/a') })).toContain(
-      'warning: only volumes and nodes, and the keys before /registry/pods/a were compared, because the comparison did not end within 20s.',
+      'warning: only volumes and nodes, and the keys before /registry/pods/a were compared, because the comparison did not finish within 20s.',
     );
     expect(late({ volumesAndNodes: false, before: undefined })).toContain('warning: only some volumes and nodes were compared');
   });
 
-  test('shows names only if they are wanted, and the largest rows otherwise', () => {
+  test('shows names only on request, and otherwise the largest rows', () => {
     const many = Array.from({ length: 20 }, (_, index) => [`/registry/pods/n${index}/p`, 'gone'] as const);
     const preview = previewed([
       ...many,
@@ -73,14 +73,14 @@ describe('the text of a preview', () => {
     expect(long).toMatch(/^Pod in n0\n {2}gone {5}p\n {2}gone {5}q\n {2}gone {5}\(1 more: use --limit or --full\)$/m);
   });
 
-  test('says why nothing was compared, and how to compare', () => {
-    const failed: Preview = { ...previewed([]), compared: undefined, error: { code: 'unreachable', message: 'no member answers' } };
+  test('explains why nothing was compared, and how to compare', () => {
+    const failed: Preview = { ...previewed([]), compared: undefined, error: { code: 'unreachable', message: 'no member responds' } };
     expect(textOf(failed)).toMatch(
-      /Nothing could be compared, because no member answers\. Name the data directory .* --data-dir\. If the cluster runs at another address, .* --endpoints\.$/,
+      /Nothing could be compared, because no member responds\. Use --data-dir to specify the data directory .*\. If the cluster runs at a different address, .* --endpoints\.$/,
     );
   });
 
-  test('gives the hint of the error, on one line', () => {
+  test('prints the hint of the error on one line', () => {
     const hint = `etcdctl role grant-permission ROLE read --prefix=true PREFIX ${'x'.repeat(80)}`;
     const error = { code: 'permission-denied', message: 'user ops may not read all of these keys', hint } as const;
     const text = textOf({ ...previewed([]), compared: undefined, error });
@@ -88,7 +88,7 @@ describe('the text of a preview', () => {
     expect(text).not.toContain('--endpoints');
   });
 
-  test('keeps characters of keys away from the terminal', () => {
+  test('does not send control characters in keys to the terminal', () => {
     expect(textOf(previewed([['/app/\u001b[2J/x', 'gone']]), 'names')).not.toContain('\u001b');
   });
 });

@@ -1,4 +1,4 @@
-/** What a restore would undo, as text and JSON. */
+/** Formats what a restore would undo, as text and JSON. */
 import type { ClusterConfig } from '../../config/types.ts';
 import { formatDurationShort } from '../../config/units.ts';
 import { displayKey } from '../../inspect/display/text.ts';
@@ -16,13 +16,13 @@ import type { Invocation } from '../verb.ts';
 import { givenFlags } from './plan-input.ts';
 import { narrow } from './plan-text.ts';
 
-/** `names`: all groups, with names. `summary`: the largest groups, for a plan. */
+/** `names` shows all groups with object names. `summary` shows the largest groups, for a plan. */
 type Detail = 'names' | 'summary';
 
-/** Turns words after `restore` into a command that reads the same stores. */
+/** Builds a `restore` command from these arguments that reads the same stores. */
 type Command = (words: readonly string[]) => string;
 
-/** A plan is needed for its steps, so it waits less. */
+/** The steps are the point of a plan, so its comparison has a shorter timeout. */
 const LIMIT_MS = { names: 60_000, summary: 20_000 };
 const NAMES = 10;
 
@@ -61,9 +61,9 @@ const ROWS = 15;
 const RESTLESS: Readonly<Record<Restless['what'], readonly [one: string, several: string]>> = {
   events: ['event', 'events'],
   leases: ['lease', 'leases'],
-  'node-status': ['status of a node', 'statuses of nodes'],
-  'expiring-keys': ['key that expires by itself', 'keys that expire by themselves'],
-  compactions: ['mark of a compaction', 'marks of compactions'],
+  'node-status': ['node status', 'node statuses'],
+  'expiring-keys': ['expiring key', 'expiring keys'],
+  compactions: ['compaction marker', 'compaction markers'],
 };
 
 export function previewText(preview: Preview, detail: Detail, command: Command): Text {
@@ -80,7 +80,7 @@ export function previewText(preview: Preview, detail: Detail, command: Command):
 }
 
 const LEGEND =
-  'GONE: exists now, but not after the restore. BACK: was deleted since. CHANGED: was written since, and returns to its older state. Volumes and nodes come first, because disks and machines outside of etcd do not go back with it.';
+  'GONE: exists now, but not after the restore. BACK: was deleted and will reappear. CHANGED: was modified and will revert to its older state. Volumes and nodes are listed first, because disks and hosts outside etcd are not rolled back with it.';
 
 function headline({ ageMs, time, compared, error }: Preview): Text {
   const age = formatDurationShort(ageMs);
@@ -88,11 +88,11 @@ function headline({ ageMs, time, compared, error }: Preview): Text {
   if (compared === undefined) {
     const { message, hint } = error ?? {};
     const why = `${data}. Nothing could be compared, because ${message}.`;
-    const other = 'Name the data directory of a stopped member on this machine with --data-dir';
-    // A hint can be a command, which no line break may cut.
+    const other = 'Use --data-dir to specify the data directory of a stopped member on this host';
+    // A hint can be a command, which must not be wrapped.
     if (hint !== undefined)
-      return [why, (width, edit) => render(verbatim(edit(hintLine(hint))), width), `${other}, to compare with that one instead.`];
-    return `${why} ${other}. If the cluster runs at another address, name that in the configuration file or with --endpoints.`;
+      return [why, (width, edit) => render(verbatim(edit(hintLine(hint))), width), `${other}, and compare with that directory instead.`];
+    return `${why} ${other}. If the cluster runs at a different address, set it in the configuration file or with --endpoints.`;
   }
   const undone = compared.groups.reduce((sum, group) => sum + total(group), 0);
   return `${data}. The restore would undo ${undone === 0 ? 'nothing' : count(undone, 'change')}, compared with ${presentText(compared.with)}.`;
@@ -102,9 +102,9 @@ function presentText({ kind, name, revision, quorum, sameHistory, refusal }: Pre
   const remarks = [
     ...(refusal === undefined ? [] : [refusal]),
     ...(kind === 'cluster' && !quorum ? ['it has no quorum, so its newest changes may be missing'] : []),
-    ...(sameHistory ? [] : ['the values were compared, because it may have another history than the backup']),
+    ...(sameHistory ? [] : ['values were compared, because its history may differ from that of the backup']),
   ];
-  const what = kind === 'cluster' ? 'the running cluster' : `${name} on this machine`;
+  const what = kind === 'cluster' ? 'the running cluster' : `${name} on this host`;
   return `${what} at revision ${revision}${remarks.length === 0 ? '' : ` (${remarks.join('; ')})`}`;
 }
 
@@ -115,7 +115,7 @@ function partText(part: Part | undefined, { error }: Preview): Text {
     ...(part.before === undefined ? [] : [`the keys before ${displayKey(part.before)}`]),
   ];
   const compared = done.length === 0 ? 'only some volumes and nodes' : `only ${done.join(', and ')}`;
-  return `warning: ${compared} were compared, because ${error?.message}. --timeout allows more time`;
+  return `warning: ${compared} were compared, because ${error?.message}. Use --timeout to allow more time`;
 }
 
 function groupsText(groups: readonly Group[], detail: Detail): Text {
@@ -165,11 +165,11 @@ function namesText({ names, ...counts }: Group, fate: Fate): Text {
 function restlessText(restless: readonly Restless[]): Text {
   if (restless.length === 0) return undefined;
   const all = restless.map(({ what, count: number }) => `${number} ${RESTLESS[what][number === 1 ? 0 : 1]}`);
-  return `Not counted, because it changes all the time: ${all.join(', ')}.`;
+  return `Not counted, because they change constantly: ${all.join(', ')}.`;
 }
 
 function newerText({ kind, time, revision, words }: Newer, command: Command): Text {
-  return verbatim(`    ${command(words)}   # ${kind === 'backup' ? 'backup' : 'recorded changes'} of ${time}, revision ${revision}`);
+  return verbatim(`    ${command(words)}   # ${kind === 'backup' ? 'backup' : 'change log'} as of ${time}, revision ${revision}`);
 }
 
 function previewJson({ compared, newer, error, ...age }: Preview, command: Command): Record<string, unknown> {

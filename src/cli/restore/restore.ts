@@ -1,4 +1,4 @@
-/** The work of `restore`: choose the backup, plan, ask, and build the data directories. */
+/** Implements `restore`: chooses the backup, plans, asks for confirmation, and builds the data directories. */
 import { identityFor } from '../../archive/identity.ts';
 import type { TimeMark } from '../../changes/moment.ts';
 import type { ClusterConfig } from '../../config/types.ts';
@@ -62,14 +62,14 @@ export async function restore(invocation: Invocation): Promise<Answer> {
     { quick: true, signed: true },
   );
   return answer.catch(async (error: unknown) => {
-    // Without a store, a member can still have the data.
+    // Even without a store, a member may still have the data.
     if (isListed || invocation.options['plan'] !== true || !(error instanceof WardenError) || error.code === 'interrupted') throw error;
     const settings = settingsForFile(invocation.loaded);
     return restoreFrom(invocation, settings, await inputsOf(settings, { stores: [], catalog: undefined }), pods, error);
   });
 }
 
-/** @param otherwise the reason why there is no backup; thrown unless a member has the data */
+/** @param otherwise the reason why there is no backup, which is thrown unless a member has the data */
 async function restoreFrom(
   invocation: Invocation,
   settings: ClusterConfig | undefined,
@@ -102,7 +102,7 @@ async function restoreFrom(
     const plan = planOf(invocation, order, prepared, inputs, inPods?.plannerFor(prepared, inputs));
     const { notes, refusals } = prepared;
     if (order.members.planOnly) {
-      // The data of a member is what the restore would go back to.
+      // A member's data is the current state, so there is nothing to compare it with.
       const preview = 'member' in order.source ? undefined : await previewOf('summary', invocation, settings, prepared, inputs);
       return {
         json: {
@@ -123,17 +123,17 @@ async function restoreFrom(
       };
     }
     const [refusal, ...others] = refusals;
-    for (const { message } of others) printNote(output, `a further reason to refuse this restore: ${message}`);
+    for (const { message } of others) printNote(output, `this restore is also refused because of another problem: ${message}`);
     if (refusal !== undefined) throw refusal;
     for (const note of notes) printNote(output, note);
-    // Without a terminal, --replace alone is enough.
+    // Without a terminal, --replace alone is sufficient.
     const replaced = replacedBy(prepared);
     if (replaced.length > 0) await noteNewer(invocation, order, inputs);
     if (replaced.length > 0 && ask !== undefined)
       await confirm(
         invocation,
         `replace ${replaced.join(', ')}`,
-        `replace ${replaced.join(', ')} by ${prepared.request.source.name}? The old data stays as NAME.before-restore-TIME.`,
+        `replace ${replaced.join(', ')} with ${prepared.request.source.name}? The old data is kept as NAME.before-restore-TIME.`,
         '--plan',
       );
     const performed = await performRestore(prepared, inputs.stores, context);
@@ -170,7 +170,7 @@ function planOf(
   });
 }
 
-/** The module for StatefulSets reads YAML, whose package loads slowly. */
+/** Checks the flags first, because the StatefulSet module needs the YAML package, which is slow to load. */
 function asksForPods(invocation: Invocation): boolean {
   const { options, loaded } = invocation;
   if (options['plan'] !== true) return false;
@@ -178,8 +178,8 @@ function asksForPods(invocation: Invocation): boolean {
   return options['manifest'] !== undefined || platform === 'statefulset';
 }
 
-/** The image of etcd-warden has no etcdutl. */
-const IN_JOBS = { name: 'native', reason: 'the Jobs have no etcdutl' } as const;
+/** The etcd-warden image does not contain etcdutl. */
+const IN_JOBS = { name: 'native', reason: 'etcdutl is not available in the Jobs' } as const;
 
 function barriersText({ notes, refusals }: PreparedRestore): Text {
   if (notes.length + refusals.length === 0) return undefined;
@@ -190,7 +190,7 @@ function barriersText({ notes, refusals }: PreparedRestore): Text {
   ];
 }
 
-/** Directories on this machine that are not empty. */
+/** Returns the non-empty data directories on this host that the restore would replace. */
 function replacedBy({ request, everyTarget }: PreparedRestore): string[] {
   const members = new Set(request.targets.map(({ member }) => member));
   return everyTarget.filter(({ member, occupied }) => members.has(member) && occupied === true).map(({ dataDir }) => dataDir);
@@ -202,14 +202,14 @@ function restoredText(
   plan: RestorePlan,
   stores: readonly Store[],
 ): Text {
-  // The store of --from PATH is called `local`, as a configured one can be.
+  // Show the location, because the store of --from PATH is named `local`, and a configured store can have the same name.
   const placeOf = (store: string): string => stores.find(({ name }) => name === store)?.location ?? store;
   const { database, targets, builder, record } = built;
   const { cluster, minor, source } = prepared.request;
   const { revision, keyCount, bytes, hash, compactRevision, raisedFrom, droppedAlarms, orphanedLeases } = database;
   const members = targets.map(({ member }) => member);
   const raised =
-    raisedFrom === undefined ? '' : ` (raised from ${raisedFrom}; older ones count as compacted, so that watchers start again)`;
+    raisedFrom === undefined ? '' : ` (bumped from ${raisedFrom}; older revisions are marked as compacted, so that watchers resync)`;
   const compacted = String(compactRevision) === '-1' ? 'never compacted' : `compacted to revision ${compactRevision}`;
   return [
     targets.map(({ member, dataDir, walDir, kept, record: path }) => [
@@ -221,15 +221,15 @@ function restoredText(
     `revision ${revision}${raised}, ${count(keyCount, 'key')}, ${formatBytes(bytes)}, HashKV ${hash}, ${compacted}`,
     `cluster ${hex(cluster.clusterId)}, token ${cluster.token}, attempt ${record.attempt}, for etcd ${minor}`,
     `built by ${builder.name}: ${builder.reason}`,
-    droppedAlarms > 0 && `left out: ${count(droppedAlarms, 'alarm')}`,
-    orphanedLeases > 0 && `${count(orphanedLeases, 'key')} will never expire, because the backup does not have the lease`,
+    droppedAlarms > 0 && `dropped: ${count(droppedAlarms, 'alarm')}`,
+    orphanedLeases > 0 && `${count(orphanedLeases, 'key')} will never expire, because the backup does not contain the lease`,
     announced.length > 0 && `recorded in ${announced.map(placeOf).join(', ')}, so that backups of the new cluster are accepted`,
     labelled('warning', [...warnings, ...plan.warnings.filter((each) => each === GUESSED_CLIENTS)]),
     '',
     plan.platform.name === 'statefulset'
-      ? 'NOT FINISHED: let no client in before `etcd-warden restore --check` succeeds. The plan for the StatefulSet has the next steps.'
+      ? 'NOT FINISHED: do not let clients connect until `etcd-warden restore --check` succeeds. See the StatefulSet plan for the next steps.'
       : [
-          `NOT FINISHED: let no client in before \`etcd-warden restore --check\` succeeds. Next steps for ${members.join(', ')}:`,
+          `NOT FINISHED: do not let clients connect until \`etcd-warden restore --check\` succeeds. Next steps for ${members.join(', ')}:`,
           '',
           remainingText(plan, members),
         ],
@@ -237,17 +237,17 @@ function restoredText(
 }
 
 function comparedText({ source }: BuiltDatabase, { request, chosen, survivor }: PreparedRestore): string {
-  if (survivor !== undefined) return `the data of ${survivor.name}, as its disk has it`;
+  if (survivor !== undefined) return `the data of ${survivor.name}, as found on its disk`;
   const revision = chosen?.moment?.revision;
   if (revision !== undefined)
-    return `its SHA-256 is right, and all changes up to revision ${revision} are there${source.provedAt === undefined ? '' : `. At revision ${source.provedAt}, the last recorded HashKV of a member before it, the data is the same`}`;
-  if (!source.compared) return `its SHA-256 is ${source.databaseSha256}, which was compared with nothing`;
+    return `its SHA-256 matches, and all changes up to revision ${revision} are present${source.provedAt === undefined ? '' : `. At revision ${source.provedAt}, the data matches the last HashKV recorded from a member before that point`}`;
+  if (!source.compared) return `its SHA-256 is ${source.databaseSha256}, but there was no checksum to compare it with`;
   const { proof, backup } = request.source;
   const proved = proof !== undefined && backup !== undefined && isOfThisFile(proof, backup.manifest);
-  return `the SHA-256 is right${proved ? `, and the HashKV is that of ${proof.members.join(', ')}` : ''}`;
+  return `the SHA-256 matches${proved ? `, and the HashKV matches that of ${proof.members.join(', ')}` : ''}`;
 }
 
-/** A member can have compacted beyond the revision of the backup before it computed its hash. */
+/** Checks whether the proof applies to this file. A member may have compacted past the backup revision before it computed its hash. */
 function isOfThisFile(proof: Proof, manifest: Manifest): boolean {
   const [revision, own, asked] = [BigInt(manifest.revision), BigInt(manifest.compactRevision), BigInt(proof.compactRevision)];
   return proof.revision === manifest.revision && asked <= revision && (asked >= own || own === 0n);

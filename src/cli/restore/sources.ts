@@ -1,4 +1,4 @@
-/** What could give lost data back, as text and JSON. */
+/** Formats the candidates from which lost data could be restored, as text and JSON. */
 import { formatDurationShort } from '../../config/units.ts';
 import { USUAL_DATA_DIR } from '../../platform/places-in-use.ts';
 import { command } from '../../quote.ts';
@@ -16,7 +16,10 @@ import { labelled, type Text, verbatim } from '../output/text.ts';
 import type { Answer } from '../verb.ts';
 import { narrow } from './plan-text.ts';
 
-/** @param warden writes a command that reads the same stores. @param hasDisks members have disks on other machines */
+/**
+ * @param warden builds a command that reads the same stores
+ * @param hasDisks whether members have disks on other hosts
+ */
 export function sourcesText(
   { sources, why, open, best }: JudgedSources,
   warden: (...words: readonly string[]) => string,
@@ -27,7 +30,7 @@ export function sourcesText(
   return [
     `This plan uses the newest data that was found: ${why}.`,
     open.map(({ name, place }) => [
-      `warning: the disk of ${name} is newer, but belongs to another cluster. If this cluster was rebuilt since the last backup, use that disk:`,
+      `warning: the disk of ${name} is newer, but belongs to a different cluster. If this cluster was rebuilt since the last backup, use that disk:`,
       '',
       verbatim(`    ${command('etcd-warden', 'restore', '--from-data-dir', place, '--plan')}`),
     ]),
@@ -36,22 +39,22 @@ export function sourcesText(
       [
         { title: 'SOURCE', value: sourceText },
         { title: 'REVISION', type: 'number', value: revisionText },
-        { title: 'LOG END', value: ({ term, index }) => (term === undefined ? undefined : `${index} of term ${term}`), spare: 1 },
+        { title: 'LOG END', value: ({ term, index }) => (term === undefined ? undefined : `${index} in term ${term}`), spare: 1 },
         { title: 'TIME', value: 'time' },
-        { title: 'DOUBTFUL', wrap: true, value: ({ doubts }) => (doubts.length === 0 ? undefined : doubts.join('; ')) },
+        { title: 'CAVEATS', wrap: true, value: ({ doubts }) => (doubts.length === 0 ? undefined : doubts.join('; ')) },
       ],
       sources,
     ),
     '',
     isMember &&
       backup !== undefined && [
-        'To go back to the backup on purpose, for example because the newest data is wrong:',
+        'To roll back to the backup deliberately, for example because the newest data is wrong:',
         '',
         verbatim(`    ${warden('restore', backup.name, '--plan')}`),
         '',
       ],
     hasDisks && [
-      'Disks on other machines are not in this table. On each of them, also while etcd runs, this command prints an option `--survivor ...`. Add it to the command of this plan. Change the data directory if that etcd uses another one:',
+      'Disks on other hosts are not in this table. Run this command on each host, even while etcd is running. It prints a `--survivor ...` option: add it to the command that printed this plan. Change the data directory if etcd uses a different one on that host:',
       '',
       verbatim(`    ${command('etcd-warden', 'restore', '--from-data-dir', USUAL_DATA_DIR, '--preview')}`),
       '',
@@ -59,7 +62,7 @@ export function sourcesText(
   ];
 }
 
-/** The plan for a disk is made on its machine, which alone knows whether an etcd uses it. */
+/** The plan for a disk is made on its host, because only that host can determine whether etcd is using the disk. */
 export function planElsewhere(judged: JudgedSources, source: DataSource, warden: (...words: readonly string[]) => string): Answer {
   const { kind, name, place, host } = source;
   const dataDir = kind === 'disk' ? place : USUAL_DATA_DIR;
@@ -68,23 +71,23 @@ export function planElsewhere(judged: JudgedSources, source: DataSource, warden:
     ...(kind === 'member'
       ? [
           {
-            title: `take a backup of ${name} while it still runs`,
-            why: 'it holds nearly everything, and saves the data if a later step fails',
-            where: 'this machine',
+            title: `take a backup of ${name} while it is still running`,
+            why: 'the backup contains nearly everything, and preserves the data if a later step fails',
+            where: 'this host',
             commands: [warden('backup')],
             answer: '"complete"',
           },
         ]
       : []),
     {
-      title: 'print the plan where the newest data is',
-      why: 'only that machine can read the disk',
+      title: 'print the plan on the host that has the newest data',
+      why: 'only that host can read the disk',
       where: `${name} (${machine})`,
       commands: [command('etcd-warden', 'restore', '--from-data-dir', dataDir, '--plan')],
-      answer: 'all further steps; it changes nothing',
+      answer: 'the remaining steps; it changes nothing',
       notes: [
-        'use the data directory of that etcd, if it is another one',
-        `without etcd-warden there, stop its etcd, copy the directory to this machine, and name the copy in the same command:\n${command('ssh', machine, command('tar', '-C', dataDir, '-cf', '-', '.'))} | (mkdir -p ${COPY} && tar -C ${COPY} -xf -)`,
+        'change the data directory if etcd uses a different one on that host',
+        `if etcd-warden is not installed there, stop etcd on that host, copy the data directory to this host, and pass the copy to the same command:\n${command('ssh', machine, command('tar', '-C', dataDir, '-cf', '-', '.'))} | (mkdir -p ${COPY} && tar -C ${COPY} -xf -)`,
       ],
     },
   ];
@@ -94,17 +97,20 @@ export function planElsewhere(judged: JudgedSources, source: DataSource, warden:
   };
 }
 
-/** Only a backup brings the data of a pod to the other volumes. @param again plans anew, from that backup */
+/**
+ * Only a backup can bring the data of one pod to the other volumes.
+ * @param again the command that makes a new plan from that backup
+ */
 export function backupBefore(judged: JudgedSources, { name }: DataSource, backup: string, again: string): Answer {
   const steps: Step[] = [
     {
-      title: `take a backup of ${name}, which still runs`,
+      title: `take a backup of ${name}, which is still running`,
       why: judged.why,
-      where: 'this machine',
+      where: 'this host',
       commands: [backup],
       answer: '"complete"',
     },
-    { title: 'print the plan again, which then uses this backup', commands: [again], answer: 'all further steps; it changes nothing' },
+    { title: 'print the plan again, so that it uses this backup', commands: [again], answer: 'the remaining steps; it changes nothing' },
   ];
   return {
     json: { outcome: 'planned', steps: steps.map(stepJson), newest: sourcesJson(judged) },
@@ -115,9 +121,9 @@ export function backupBefore(judged: JudgedSources, { name }: DataSource, backup
 const COPY = '/var/tmp/etcd-warden-restore/copy';
 
 function sourceText({ kind, name, place, host }: DataSource): string {
-  if (kind === 'member') return `${name}, which runs at ${place}`;
+  if (kind === 'member') return `${name}, running at ${place}`;
   if (kind === 'disk') return `disk of ${name}: ${host === undefined ? '' : `${host}:`}${place}`;
-  return kind === 'backup' ? `backup ${name}` : `backup ${name} and recorded changes`;
+  return kind === 'backup' ? `backup ${name}` : `backup ${name} plus the change log`;
 }
 
 function revisionText({ revision, waiting = 0 }: DataSource): string | undefined {
@@ -143,12 +149,12 @@ export function sourcesJson({ sources, best, why }: JudgedSources): Record<strin
   };
 }
 
-/** `restore --from-data-dir DIR --preview`: the answer of this machine for a plan on another one. */
+/** Implements `restore --from-data-dir DIR --preview`, which describes a local disk for a plan on another host. */
 export async function lookAtDisk(
   disk: { readonly dataDir: string; readonly walDir: string | undefined },
   signal: AbortSignal,
 ): Promise<Answer> {
-  await lookAtDataDir(disk.dataDir, disk.walDir, signal); // says why it is no data directory
+  await lookAtDataDir(disk.dataDir, disk.walDir, signal); // This throws with the reason if the path is not a data directory.
   const found = await diskSource(disk, signal);
   const judged = judgeSources(found === undefined ? [] : [found]);
   if (found === undefined || found.unfit === true)
@@ -158,8 +164,8 @@ export async function lookAtDisk(
   return {
     json: { outcome: 'previewed', ...sourcesJson(judged), survivor: word },
     text: [
-      `${disk.dataDir} has the data of ${found.name}, member ${found.memberId ?? 'unknown'} of cluster ${found.clusterId ?? 'unknown'}.`,
-      `Its log ends at entry ${found.index} of term ${found.term}. Its database is at revision ${found.revision}${(found.waiting ?? 0) === 0 ? '' : `, and lacks the last ${found.waiting} entries of the log`}. etcd wrote to it ${formatDurationShort(ageMs)} ago.`,
+      `${disk.dataDir} contains the data of ${found.name}, member ${found.memberId ?? 'unknown'} of cluster ${found.clusterId ?? 'unknown'}.`,
+      `Its Raft log ends at entry ${found.index} in term ${found.term}. Its database is at revision ${found.revision}${(found.waiting ?? 0) === 0 ? '' : `, and has not applied the last ${found.waiting} log entries`}. etcd last wrote to it ${formatDurationShort(ageMs)} ago.`,
       labelled('note', found.doubts),
       '',
       'To compare it with other disks, add this to `etcd-warden restore --latest --plan`:',

@@ -1,4 +1,7 @@
-/** `restore --plan --platform statefulset`: reads the manifest, and collects what the Jobs need to read the backup. */
+/**
+ * Implements `restore --plan --platform statefulset`: reads the Kubernetes manifest, and collects what the Jobs need to
+ * read the backup.
+ */
 import { createReadStream } from 'node:fs';
 import { resolve } from 'node:path';
 import { addAbortSignal } from 'node:stream';
@@ -28,15 +31,15 @@ import type { Invocation } from '../verb.ts';
 import { wardenFor } from './newest.ts';
 import { givenFlags, REACH_ETCD, READ_BACKUPS } from './plan-input.ts';
 
-/** More than all objects of a large namespace. */
+/** This is more than the size of all objects in a large namespace. */
 const LONGEST_BYTES = 64 * 1024 * 1024;
 
 export interface GivenStatefulSet {
-  /** `NAMESPACE/NAME` */
+  /** The StatefulSet as `NAMESPACE/NAME`. */
   readonly unit: string;
-  /** Its manifest, besides that of the StatefulSet, tells how the Jobs read the backup. */
+  /** A separate etcd-warden workload, whose manifest determines how the Jobs read the backup. */
   readonly beside: string | undefined;
-  /** @throws WardenError `usage` for what the manifest does not tell, `refused` if the pods could not start afterwards */
+  /** @throws WardenError `usage` if the manifest lacks required information, `refused` if the pods could not start afterwards */
   orderFrom(order: RestoreOrder): OrderInPods;
 }
 
@@ -78,8 +81,8 @@ async function findIn(invocation: Invocation): Promise<Found> {
   const files = listOption(invocation, 'manifest');
   const platform = textOption(invocation, 'platform') ?? 'auto';
   if (!/^(?:auto|statefulset)$/i.test(platform))
-    throw usageError(`--manifest does not work with --platform ${platform}`, 'it is for an etcd in a StatefulSet: leave --platform out');
-  if (files.length === 0) throw usageError('the plan for a StatefulSet needs its manifest', COMMAND);
+    throw usageError(`--manifest does not work with --platform ${platform}`, '--manifest is for etcd in a StatefulSet: omit --platform');
+  if (files.length === 0) throw usageError('a plan for a StatefulSet requires its manifest', COMMAND);
   const objects: JsonObject[] = [];
   for (const file of files) objects.push(...readManifests(await textIn(file, context.signal), file === '-' ? 'standard input' : file));
   const set = findEtcd(objects);
@@ -87,8 +90,8 @@ async function findIn(invocation: Invocation): Promise<Found> {
   const image = textOption(invocation, 'image') ?? warden?.image;
   if (image === undefined || image === '')
     throw usageError(
-      'the manifest has no container of etcd-warden, so the image for the Jobs is unknown',
-      'name it with --image REGISTRY/etcd-warden:VERSION (docs/kubernetes.md builds it), or add the manifest of a Deployment of etcd-warden in the same namespace',
+      'the manifest has no etcd-warden container, so the image for the Jobs is unknown',
+      'specify it with --image REGISTRY/etcd-warden:VERSION (docs/kubernetes.md explains how to build it), or add the manifest of an etcd-warden Deployment in the same namespace',
     );
   return { set, warden, image };
 }
@@ -108,7 +111,7 @@ async function textIn(file: string, signal: AbortSignal): Promise<string> {
     signal.throwIfAborted();
     throw usageError(`the manifest ${file} cannot be read: ${readFailure(error)}`);
   }
-  if (bytes > LONGEST_BYTES) throw usageError(`${file} has more than 64 MiB`, 'give only the StatefulSet of etcd');
+  if (bytes > LONGEST_BYTES) throw usageError(`${file} is larger than 64 MiB`, 'pass only the etcd StatefulSet');
   return toUtf8(Buffer.concat(pieces)).toString();
 }
 
@@ -117,8 +120,8 @@ function membersFor(order: RestoreOrder, set: EtcdStatefulSet): FoundMembers {
     const file = 'file' in order.source ? order.source.file : 'FILE';
     const store = `\`${command('etcd-warden', 'import', file, '--to', 's3://BUCKET/PREFIX')}\``;
     throw refused(
-      'the pods cannot read this machine, and the data is only here',
-      `store it where they can: ${store}${'file' in order.source ? '' : ', after `etcd-warden export DIRECTORY FILE`'}`,
+      'the data exists only on this host, where the pods cannot read it',
+      `import it into a store that the pods can read: ${store}${'file' in order.source ? '' : ', after `etcd-warden export DIRECTORY FILE`'}`,
     );
   }
   const { members, dataDir, walDir } = order;
@@ -166,7 +169,7 @@ function inputOf(
   };
 }
 
-/** The container has its own configuration, with its own stores and keys. */
+/** The etcd-warden container has its own configuration, with its own stores and keys. */
 function storesInPods({ options, loaded }: Invocation, { stores }: RestoreInputs, warden: WardenContainer | undefined): string[] {
   const given = { folder: process.cwd(), stores };
   const cluster = givenFlags(options, 'call', ['cluster'], given);
@@ -187,22 +190,22 @@ const FILE_FLAGS: ReadonlySet<string> = new Set(
   [OPTIONS.cluster, OPTIONS.s3, OPTIONS.azure].flat().flatMap((option) => (option.format === 'file' ? (flagName(option) ?? []) : [])),
 );
 
-/** It takes keys, or files with them. */
+/** This flag accepts either keys or key files. */
 const KEYS_OR_FILE = 'signing-trusted';
 
-/** @param files gets the files of this machine that the flags name */
+/** @param files receives the local files that the flags refer to */
 function inPod(flags: readonly string[], files: Map<string, string>): string[] {
   return flags.map((word, index) => {
     const flag = flags[index - 1]?.replace(/^--/, '') ?? '';
     if (word.startsWith('--') || !(FILE_FLAGS.has(flag) || (flag === KEYS_OR_FILE && /^\.{0,2}\//.test(word)))) return word;
-    // A flag can be given several times.
+    // A flag can be repeated.
     const key = files.has(flag) ? `${flag}-${index}` : flag;
     files.set(key, resolve(word));
     return `${FILES}/${key}`;
   });
 }
 
-/** Flags for stores that only the configuration file of this machine knows, with the files of their keys. */
+/** Returns the flags, including credential files, for stores that are defined only in this host's configuration file. */
 function configuredFlags(stores: readonly StoreConfig[]): string[] {
   const keys = stores.flatMap((store) => {
     const values = new Map<string, unknown>(Object.entries(store));
@@ -215,7 +218,7 @@ function configuredFlags(stores: readonly StoreConfig[]): string[] {
   return [...storeFlags(stores), ...keys];
 }
 
-/** A folder that the container of etcd-warden mounts can be read in a Job too. */
+/** A directory that the etcd-warden container mounts is also readable in a Job. */
 function refuseUnreadable({ request: { source } }: PreparedRestore, { stores }: RestoreInputs, warden: WardenContainer | undefined): void {
   const names = source.backup?.copies.filter(({ data }) => data === 'present').map(({ store }) => store) ?? [];
   const holding = stores.filter(({ name }) => names.includes(name));
@@ -225,7 +228,7 @@ function refuseUnreadable({ request: { source } }: PreparedRestore, { stores }: 
   );
   if (holding.length === 0 || isReadable) return;
   throw refused(
-    `the pods cannot read ${holding[0]!.location}, a folder of this machine, and no other store has ${source.name}`,
-    `copy the backup to a store that they reach: \`${command('etcd-warden', 'copy', source.name, '--from', holding[0]!.location, '--to', 's3://BUCKET/PREFIX')}\``,
+    `the pods cannot read ${holding[0]!.location}, a directory on this host, and no other store has ${source.name}`,
+    `copy the backup to a store that the pods can reach: \`${command('etcd-warden', 'copy', source.name, '--from', holding[0]!.location, '--to', 's3://BUCKET/PREFIX')}\``,
   );
 }

@@ -1,4 +1,4 @@
-/** The next steps after the findings of `status`, as the doctor decides them. */
+/** Derives the next steps from the findings of `status`, using the same rules as `doctor`. */
 import type { Catalog } from '../../catalog/types.ts';
 import type { StoredSegment } from '../../changes/stored.ts';
 import type { ClusterConfig } from '../../config/types.ts';

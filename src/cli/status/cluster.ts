@@ -1,4 +1,4 @@
-/** The members of a cluster, for `status`. */
+/** Reports the members of a cluster for `status`. */
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
 import { countChanges, leaderMemoryFile, type LeaderCounts } from '../../daemon/leader-changes.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -11,20 +11,20 @@ import type { MaintenanceReport } from '../../maintenance/status.ts';
 import { type Column, table } from '../output/table.ts';
 import { count, labelled, type Text } from '../output/text.ts';
 
-/** Fields of docs/json.md, and rows of the table. */
+/** A table row, whose fields are also the JSON fields in docs/json.md. */
 export interface MemberReport extends Partial<Pick<MemberStatus, 'version' | 'dbSize' | 'dbSizeInUse' | 'revision' | 'raftTerm'>> {
   readonly endpoint: string;
   readonly name: string | undefined;
   readonly id?: string;
-  /** `stray`: it answers as a member of another cluster. */
+  /** `stray` means that the endpoint responds as a member of a different cluster. */
   readonly role: MemberStatus['role'] | 'unreachable' | 'stray';
   readonly quota?: number | undefined;
   readonly quotaSource?: Quota['source'] | undefined;
-  /** Share of the quota. */
+  /** The fraction of the quota that is used. */
   readonly used?: number | undefined;
-  /** Raft entries behind the member that is furthest. */
+  /** The number of Raft entries by which this member trails the most advanced member. */
   readonly raftLag?: bigint;
-  /** Of a linearizable read. Undefined for learners, and if the read failed. */
+  /** The latency of a linearizable read. Undefined for learners, and if the read failed. */
   readonly readLatencyMs?: number | undefined;
   readonly lastDefrag?: (Pick<PastDefrag, 'tookMs' | 'beforeBytes' | 'afterBytes'> & { readonly time: string }) | undefined;
   readonly alarms: readonly string[];
@@ -33,12 +33,12 @@ export interface MemberReport extends Partial<Pick<MemberStatus, 'version' | 'db
 
 export interface ClusterReport {
   readonly clusterId: string;
-  /** `null` if only learners answer. */
+  /** `null` if only learners respond. */
   readonly quorum: boolean | null;
-  /** `null` if no daemon watches the cluster from this machine. */
+  /** `null` if no daemon on this host monitors the cluster. */
   readonly leaderChanges: { readonly lastHour: number; readonly lastDay: number } | null;
   readonly members: readonly MemberReport[];
-  /** Also of members that do not answer, and of removed ones. `memberId` is `0` if etcd names none. */
+  /** Includes the alarms of unreachable and removed members. `memberId` is `0` if etcd reports no member. */
   readonly alarms: readonly { readonly type: string; readonly memberId: string }[];
   readonly notes: readonly string[];
 }
@@ -46,14 +46,14 @@ export interface ClusterReport {
 /** The daemon writes its state at least once an hour. */
 const WATCHED_MS = 2 * 60 * 60_000;
 
-/** How often the leader changed lately, if a daemon on this machine knows. Never rejects. */
+/** Counts recent leader changes, if a daemon on this host has recorded them. Never rejects. */
 export async function leaderChangesOf(stateDir: string, cluster: string, nowMs: number): Promise<LeaderCounts | undefined> {
   const { memory } = await leaderMemoryFile(stateDir, cluster).read();
   const isWatched = memory.last !== undefined && nowMs - memory.last.seenMs < WATCHED_MS;
   return isWatched ? countChanges(memory, nowMs) : undefined;
 }
 
-/** @param view with reads */
+/** @param view must include the results of linearizable reads */
 export function reportCluster(view: ClusterView, maintenance: MaintenanceReport | Error, changes?: LeaderCounts): ClusterReport {
   const alarms = view.alarms.map(({ type, memberId }) => ({ type, memberId: hex(memberId) }));
   const present = view.members.flatMap((member) => (member.status === undefined ? [] : [memberReport(member, member.status)]));
@@ -90,11 +90,11 @@ function memberReport({ readMs, error, lag }: Member, status: MemberStatus): Mem
 function absentReport({ endpoint, name, error, stray }: Absent): MemberReport {
   if (stray === undefined) return { endpoint, name, role: 'unreachable', alarms: [], error };
   const { memberId, version } = stray;
-  // Role and data of the other cluster would be misleading here.
+  // The role and data from the foreign cluster would be misleading here.
   return { endpoint, name, id: hex(memberId), ...(version === '' ? {} : { version }), role: 'stray', alarms: [], error: name && error };
 }
 
-/** Adds what maintenance knows about a member. It knows nothing about members that do not answer. */
+/** Adds the maintenance data for a member. There is none for unreachable members. */
 export function withMaintenance(member: MemberReport, maintenance: MaintenanceReport | Error): MemberReport {
   const { id = '', dbSize, quota: reported } = member;
   const state = maintenance instanceof Error ? undefined : maintenance.sight.state;
@@ -105,7 +105,7 @@ export function withMaintenance(member: MemberReport, maintenance: MaintenanceRe
     ...member,
     quota,
     quotaSource,
-    // etcd compares the size of the file with the quota.
+    // etcd compares the database file size with the quota.
     used: dbSize === undefined || quota === undefined ? undefined : dbSize / quota,
     lastDefrag: defrag && {
       time: new Date(defrag.atMs).toISOString(),
@@ -149,7 +149,7 @@ function defragged({ lastDefrag, nowMs }: Row): string | undefined {
   return lastDefrag && `${formatDurationShort(Math.max(0, nowMs - Date.parse(lastDefrag.time)))} ago`;
 }
 
-/** Without a quorum, a member that works answers no linearizable read either. */
+/** Without quorum, even a healthy member fails linearizable reads, so it does not count as faulty. */
 function faultyOf({ members, quorum }: ClusterReport): readonly MemberReport[] {
   const works = ({ role }: MemberReport): boolean => quorum === false && role !== 'unreachable' && role !== 'stray';
   return members.filter((member) => member.error !== undefined && !works(member));
@@ -172,11 +172,11 @@ export function clusterText(report: ClusterReport, maintenance: MaintenanceRepor
   const facts = [
     quorum === null ? 'quorum unknown' : quorum ? 'has quorum' : 'NO QUORUM, or no leader',
     ...(leader === undefined ? [] : [`leader ${leader}`]),
-    ...(changes === 0 ? [] : [`${count(changes, 'change')} of leader in the last day`]),
+    ...(changes === 0 ? [] : [`${count(changes, 'leader change')} in the last day`]),
     ...(terms.size === 1 ? [`term ${[...terms].join('')}`] : []),
     ...(versions.size === 1 ? [`etcd ${[...versions].join('')}`] : []),
   ];
-  // The notes already name members that do not answer at all.
+  // The notes already list the unreachable members.
   const errors = faultyOf(report).filter(({ error = '' }) => !notes.some((note) => note.includes(error)));
   return [
     alarmText(report, maintenance),
@@ -188,18 +188,18 @@ export function clusterText(report: ClusterReport, maintenance: MaintenanceRepor
   ];
 }
 
-/** Also for members without a row in the table, because they are down or removed. */
+/** Also covers members that have no row in the table because they are down or were removed. */
 function alarmText({ alarms }: ClusterReport, maintenance: MaintenanceReport | Error): Text {
   const state = maintenance instanceof Error ? undefined : maintenance.sight.state;
   const armed = (type: string): string =>
     alarms
       .filter((alarm) => alarm.type === type)
-      .map(({ memberId }) => state?.members.find(({ id }) => id === memberId)?.name ?? `member id ${memberId}`)
+      .map(({ memberId }) => state?.members.find(({ id }) => id === memberId)?.name ?? `member ID ${memberId}`)
       .join(', ');
   const [corrupt, noSpace] = [armed('CORRUPT'), armed('NOSPACE')];
   return [
     corrupt !== '' && `CORRUPT: members have different data (${corrupt})`,
-    noSpace !== '' && [`NOSPACE: the quota is reached, so etcd accepts no writes (${noSpace})`, state && contentText(state)],
+    noSpace !== '' && [`NOSPACE: the quota is exceeded, so etcd rejects writes (${noSpace})`, state && contentText(state)],
   ];
 }
 
@@ -210,7 +210,7 @@ const SOURCES: Readonly<Record<Quota['source'], string>> = {
   default: "etcd's default, because the members do not report it (set maintenance.quota)",
 };
 
-/** Where the quotas come from; for each member only if that differs. */
+/** Shows where the quotas come from. Members are listed only if their sources differ. */
 function quotaText(members: readonly MemberReport[]): Text {
   const sources = new Set(members.flatMap(({ quotaSource }) => quotaSource ?? []));
   return [...sources].map((source) => {

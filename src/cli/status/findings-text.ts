@@ -8,16 +8,16 @@ import { labelled, type Text } from '../output/text.ts';
 
 /** A reason for exit code 1. */
 export interface Fault {
-  /** Findings that explain it. */
+  /** The findings that explain this fault. */
   readonly codes: readonly FindingCode[];
-  /** If none of them was found. */
+  /** The message to print if none of those findings is present. */
   readonly otherwise: string;
 }
 
-/** The notes of `status` already tell these. */
+/** These findings are already covered by the notes of `status`. */
 const NOTED: ReadonlySet<FindingCode> = new Set<FindingCode>(['store-unreachable', 'store-missing', 'generation-unaccepted']);
 
-/** @param steps what to do now */
+/** @param steps the next steps for the operator */
 export function findingsText(findings: readonly Finding[], faults: readonly Fault[], steps: readonly Step[] = []): Text {
   const explaining = new Set(faults.flatMap(({ codes }) => codes));
   const others = findings.filter(({ code }) => !explaining.has(code) && !NOTED.has(code));
@@ -40,7 +40,7 @@ function headline({ code, subject }: Finding): string {
   return subject === undefined ? title : `${title} (${subject})`;
 }
 
-/** Fields of docs/json.md. */
+/** Returns the JSON fields that docs/json.md describes. */
 export function findingsJson(findings: readonly Finding[]): unknown {
   return findings
     .toSorted((a, b) => Number(FINDINGS[b.code].verdict === 'bad') - Number(FINDINGS[a.code].verdict === 'bad'))

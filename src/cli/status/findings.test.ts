@@ -8,7 +8,7 @@ import type { MaintenanceReport } from '../../maintenance/status.ts';
 import { backupFindings, quotaFindings } from './findings.ts';
 import { protectionOf } from './protection.ts';
 
-test('a member that is almost full is a problem, as for the doctor', () => {
+test('reports a member that is close to its quota, as doctor does', () => {
   const found = (dbSize: number): string[] => {
     const state = clusterOf(3, { each: () => ({ dbSize: dbSize * MIB, dbSizeInUse: dbSize * MIB }) });
     const report = { sight: { state }, plan: { refusals: [], complete: true }, samples: { sizes: [] } };
@@ -18,7 +18,7 @@ test('a member that is almost full is a problem, as for the doctor', () => {
   expect(found(100)).toEqual([]);
 });
 
-test('a store that got no backup for too long is a problem, as for the daemon', async () => {
+test('reports a store that has received no backup for too long, as the daemon does', async () => {
   const [disk, bucket] = [memoryStore('disk'), memoryStore('bucket')];
   const stores = [disk, bucket].map(({ name }) => name);
   for (const hour of ['08', '09', '10', '11', '12'])
@@ -32,5 +32,5 @@ test('a store that got no backup for too long is a problem, as for the daemon', 
     );
   };
   expect(found('2026-11-22T10:30:00Z')).toEqual([]);
-  expect(found('2026-11-22T12:30:00Z')).toEqual(['store bucket lacks 3 backups; its newest one is 3h30m old']);
+  expect(found('2026-11-22T12:30:00Z')).toEqual(['store bucket lacks 3 backups; its newest backup is 3h30m old']);
 });

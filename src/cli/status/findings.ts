@@ -1,4 +1,4 @@
-/** Finds the problems that `status` shows as the doctor does, but asks nothing more for them. */
+/** Derives the findings of `status` with the same rules as `doctor`, but without additional requests. */
 import { newestReadable } from '../../backup/survey.ts';
 import { currentGeneration } from '../../catalog/generations.ts';
 import { isImported, type Catalog } from '../../catalog/types.ts';
@@ -19,7 +19,7 @@ import { provable } from '../../verify/proof/history.ts';
 import { surveyVerification } from '../../verify/verification-plan.ts';
 import type { Protection } from './protection.ts';
 
-/** @param view with reads */
+/** @param view must include the results of linearizable reads */
 export function clusterFindings(view: ClusterView): Finding[] {
   const full = view.alarms.filter(({ type }) => type === 'NOSPACE');
   const names = full
@@ -27,11 +27,11 @@ export function clusterFindings(view: ClusterView): Finding[] {
     .join(', ');
   return [
     ...judgeMembers(view),
-    ...(full.length === 0 ? [] : [{ code: 'no-space' as const, subject: names, measured: `NOSPACE is armed for ${names}` }]),
+    ...(full.length === 0 ? [] : [{ code: 'no-space' as const, subject: names, measured: `the NOSPACE alarm is active for ${names}` }]),
   ];
 }
 
-/** A member that is almost full is the next NOSPACE. `doctor` also finds out what fills it. */
+/** A member that is close to its quota will raise the next NOSPACE alarm. `doctor` also determines what is filling it. */
 export function quotaFindings(
   report: MaintenanceReport,
   maintenance: ClusterConfig['maintenance'],
@@ -52,7 +52,7 @@ interface BackupScene {
   readonly maxAgeMs: number;
 }
 
-/** For `status`, a backup counts that one store holds, verified. */
+/** For `status`, a backup counts if at least one store has a verified copy. */
 export function backupFindings(
   catalog: Catalog,
   protection: Protection,
@@ -88,8 +88,8 @@ export function backupFindings(
 }
 
 /**
- * Counts only the backups after the newest whole copy. The daemon also asks the rules of retention about each older one, which takes longer
- * than all the rest.
+ * Counts only the backups after the newest verified copy. The daemon also evaluates the retention rules for each older
+ * backup, which takes longer than everything else combined.
  */
 function copiesOn({ backups, unreachable }: Catalog, store: string): SurveyedStores['stores'][number] {
   const error = unreachable.find((each) => each.store === store)?.error;

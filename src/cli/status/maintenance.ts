@@ -1,4 +1,4 @@
-/** The next step of maintenance, and when the quota will be reached, for `status`. */
+/** Reports the next maintenance step and the quota forecast for `status`. */
 import { formatBytes, formatDurationShort } from '../../config/units.ts';
 import { GRAVE } from '../../maintenance/planner/defragmentation.ts';
 import type { Action, ClusterState, Plan, Refusal } from '../../maintenance/planner/types.ts';
@@ -7,7 +7,7 @@ import { actionText, planJson, refusalsText, actionJson } from '../maintenance/p
 import { nullable } from '../output/json.ts';
 import type { Text } from '../output/text.ts';
 
-/** They mean that all is well, so `nothing is due` says enough. */
+/** These rules mean that no action is needed, so `nothing is due` is sufficient. */
 const WELL: ReadonlySet<Refusal['rule']> = new Set([
   'not-needed',
   'done',
@@ -18,7 +18,7 @@ const WELL: ReadonlySet<Refusal['rule']> = new Set([
 ]);
 
 export function maintenanceText(maintenance: MaintenanceReport | Error, outlook: Outlook | undefined, nowMs: number): Text {
-  if (maintenance instanceof Error) return `maintenance: unknown, because the look at the cluster failed: ${maintenance.message}`;
+  if (maintenance instanceof Error) return `maintenance: unknown, because the cluster probe failed: ${maintenance.message}`;
   const { sight, plan, enabled } = maintenance;
   const { state } = sight;
   const { failure } = state.past;
@@ -26,7 +26,7 @@ export function maintenanceText(maintenance: MaintenanceReport | Error, outlook:
   const next =
     plan.action === undefined
       ? idleText(plan)
-      : `${steps}${freezeText(plan.action, state)}${enabled ? '' : '; run it yourself, because maintenance.enabled is off'}`;
+      : `${steps}${freezeText(plan.action, state)}${enabled ? '' : '; run it manually, because maintenance.enabled is off'}`;
   return [
     compactionText(maintenance, nowMs),
     `maintenance: ${next}`,
@@ -34,16 +34,16 @@ export function maintenanceText(maintenance: MaintenanceReport | Error, outlook:
       plan.refusals.filter(({ rule }) => plan.action !== undefined || !plan.complete || !WELL.has(rule)),
       'not now',
     ),
-    plan.againMs !== undefined && plan.action === undefined && !plan.complete && `next try: in ${duration(plan.againMs - nowMs)}`,
+    plan.againMs !== undefined && plan.action === undefined && !plan.complete && `next attempt: in ${duration(plan.againMs - nowMs)}`,
     failure !== undefined && `the last round failed ${duration(nowMs - failure.atMs)} ago (${failure.rule}): ${failure.reason}`,
     forecastText(outlook, nowMs),
   ];
 }
 
-/** Without a sound cluster it is unknown whether anything is due. */
+/** While the cluster is unhealthy, it is unknown whether anything is due. */
 function idleText({ complete, refusals }: Plan): string {
   if (complete) return 'nothing is due';
-  return refusals.some(({ rule }) => GRAVE.has(rule)) ? 'waits until the cluster is sound' : 'due, but NOT POSSIBLE';
+  return refusals.some(({ rule }) => GRAVE.has(rule)) ? 'waiting until the cluster is healthy' : 'due, but NOT POSSIBLE';
 }
 
 function duration(ms: number): string {
@@ -53,8 +53,8 @@ function duration(ms: number): string {
 function freezeText(action: Action, { members }: ClusterState): string {
   if (action.kind !== 'defrag') return '';
   const member = members.find(({ id }) => id === action.member);
-  const guess = member?.rate.learned === false ? ', a guess' : '';
-  return ` (${member?.name ?? action.member} frozen for about ${formatDurationShort(Math.max(1, action.predictedMs))}${guess})`;
+  const guess = member?.rate.learned === false ? ', a rough estimate' : '';
+  return ` (${member?.name ?? action.member} blocked for about ${formatDurationShort(Math.max(1, action.predictedMs))}${guess})`;
 }
 
 function compactionText({ sight: { state } }: MaintenanceReport, nowMs: number): string {
@@ -68,10 +68,10 @@ function compactionText({ sight: { state } }: MaintenanceReport, nowMs: number):
 function forecastText(outlook: Outlook | undefined, nowMs: number): string {
   if (outlook === undefined) return 'forecast: unknown, because there are too few measurements';
   const { member, bytesPerDay, reachedMs, from } = outlook;
-  const growth = `growth ${formatBytes(bytesPerDay)} a day${from === 'samples' ? '' : ', from the sizes of the backups'}`;
+  const growth = `growth ${formatBytes(bytesPerDay)} per day${from === 'samples' ? '' : ', based on backup sizes'}`;
   return reachedMs === undefined
     ? `forecast: the quota will not be reached (${growth})`
-    : `forecast: ${member} reaches its quota in ${duration(reachedMs - nowMs)} (${growth})`;
+    : `forecast: ${member} will reach its quota in ${duration(reachedMs - nowMs)} (${growth})`;
 }
 
 export function maintenanceJson(maintenance: MaintenanceReport | Error, outlook: Outlook | undefined): Record<string, unknown> {

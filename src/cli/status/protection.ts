@@ -1,4 +1,4 @@
-/** How well a cluster is protected by its backups, for `status`. */
+/** Reports how well a cluster is protected by its backups, for `status`. */
 import { currentGeneration } from '../../catalog/generations.ts';
 import { type Catalog, isImported, isProved } from '../../catalog/types.ts';
 import { formatAgo, formatDurationShort } from '../../config/units.ts';
@@ -13,8 +13,10 @@ import type { Fault } from './findings-text.ts';
 export type Protection = ReturnType<typeof protectionOf>;
 type ReportedDrill = Omit<SurveyedDrill, 'atMs'> & { readonly time: string };
 
-/** Fields of docs/json.md. Imported backups do not count as `latest`. */
-/** @param view of the members that the cluster has now; undefined = unknown */
+/**
+ * Returns the JSON fields that docs/json.md describes. Imported backups do not count as `latest`.
+ * @param view the current members of the cluster, or undefined if they are unknown
+ */
 export function protectionOf(catalog: Catalog, view?: ClusterView) {
   const { backups } = catalog;
   const good = backups.filter(({ suspect, copies }) => suspect === undefined && copies.some(({ verified }) => verified));
@@ -52,7 +54,7 @@ function reported(drill: SurveyedDrill | undefined): ReportedDrill | undefined {
   return { time: timeOf({ timeMs: atMs }), ...rest };
 }
 
-/** @param firstSinceMs the first backup is under way since then */
+/** @param firstSinceMs the start time of the first backup, if it is in progress */
 export function protectionFaults(
   { latest, disagreement, drills }: Protection,
   maxAgeMs: number,
@@ -68,7 +70,7 @@ export function protectionFaults(
       ? [
           {
             codes: ['no-backup'],
-            otherwise: firstSinceMs === undefined ? 'there is no verified backup' : 'the first backup is not finished',
+            otherwise: firstSinceMs === undefined ? 'there is no verified backup' : 'the first backup has not finished',
           } as const,
         ]
       : []),
@@ -78,7 +80,7 @@ export function protectionFaults(
   ];
 }
 
-/** @param foreign why the backups are not of this cluster */
+/** @param foreign the reason why the backups do not belong to this cluster */
 export function protectionText(
   protection: Protection,
   catalog: Catalog,
@@ -98,19 +100,19 @@ export function protectionText(
   const ago = ({ time }: { readonly time: string }): string => formatAgo(nowMs - Date.parse(time));
   const late = latest !== undefined && nowMs - Date.parse(latest.time) > maxAgeMs ? `, OLDER than ${formatDurationShort(maxAgeMs)}` : '';
   return [
-    foreign !== undefined && `NOT PROTECTED: the stored backups are not of this cluster: ${foreign}`,
+    foreign !== undefined && `NOT PROTECTED: the stored backups do not belong to this cluster: ${foreign}`,
     firstSinceMs !== undefined
-      ? `the first backup is under way since ${timeOf({ timeMs: firstSinceMs })}, ${ago({ time: timeOf({ timeMs: firstSinceMs }) })}`
+      ? `the first backup has been in progress since ${timeOf({ timeMs: firstSinceMs })}, ${ago({ time: timeOf({ timeMs: firstSinceMs }) })}`
       : latest === undefined
         ? `NOT PROTECTED: ${backups === 0 ? 'there is no backup' : `none of ${count(backups, 'backup')} is verified`}`
         : [
             `newest verified backup: ${latest.id}, ${ago(latest)}${late}, revision ${latest.revision}, on ${latest.stores.join(', ')}`,
             proved === undefined
               ? 'newest proved backup: none was compared with the cluster'
-              : `newest proved backup: ${proved.id}, ${ago(proved)}, equal to ${proved.members.join(', ')}`,
+              : `newest proved backup: ${proved.id}, ${ago(proved)}, matches ${proved.members.join(', ')}`,
             drills.map((drill) => drillText(drill, ago)),
             disagreement && `MEMBERS HAVE DIFFERENT DATA: ${disagreement.reason}`,
-            `${foreign === undefined ? 'protected' : 'backups'} since ${since}: ${count(backups, 'backup')}, ${partial} not complete, ${suspect} suspect`,
+            `${foreign === undefined ? 'protected' : 'backups'} since ${since}: ${count(backups, 'backup')}, ${partial} incomplete, ${suspect} suspect`,
           ],
     labelled('note', catalogRemarks(catalog)),
   ];
@@ -119,7 +121,7 @@ export function protectionText(
 function drillText({ store, last, success, failure }: Protection['drills'][number], ago: (drill: ReportedDrill) => string): string {
   if (failure !== undefined) return `THE DRILL OF ${store} FAILED ${ago(failure)}: ${failure.reason ?? 'no reason is recorded'}`;
   const undone =
-    last?.outcome === 'inconclusive' ? `the last one was not possible, ${ago(last)}: ${last.reason ?? 'no reason is recorded'}` : undefined;
+    last?.outcome === 'inconclusive' ? `the last drill could not run, ${ago(last)}: ${last.reason ?? 'no reason is recorded'}` : undefined;
   if (success === undefined) return `newest drill of ${store}: none; ${undone ?? 'test a restore with `etcd-warden drill`'}`;
   const took = success.recoveryMs === undefined ? '' : `, recovered in ${formatDurationShort(success.recoveryMs)}`;
   const offline = success.level === 'offline' ? ', offline' : '';

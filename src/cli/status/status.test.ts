@@ -73,20 +73,20 @@ describe('members', () => {
     ]);
   });
 
-  test.each([100, 120])('shows the most important columns in %i columns', (width) => {
+  test.each([100, 120])('keeps the most important columns at a width of %i', (width) => {
     const lines = clusterText(report(), maintenance({}, { past }), width).split('\n');
     expect(Math.max(...lines.map((line) => line.length))).toBeLessThanOrEqual(width);
     for (const title of ['ROLE', 'SIZE', 'QUOTA', 'USED', 'READ', 'ALARMS']) expect(lines[1]).toContain(title);
   });
 
-  test('tells how often the leader changed lately', () => {
+  test('reports the number of recent leader changes', () => {
     const changed = (lastDay: number): string => clusterText({ ...report(), leaderChanges: { lastHour: 0, lastDay } }, maintenance());
-    expect(changed(3)).toContain('has quorum, leader m1, 3 changes of leader in the last day, term 5');
+    expect(changed(3)).toContain('has quorum, leader m1, 3 leader changes in the last day, term 5');
     // The daemon may have started an hour ago.
     expect(changed(0)).toContain('has quorum, leader m1, term 5');
   });
 
-  test('nothing is wider than 40 columns', () => {
+  test('wraps every line to a width of 40', () => {
     const lines = [
       clusterText(report([member('m1', { alarms: ['CORRUPT'] }), member('m2')], ['a note that says a good deal']), maintenance(), 40),
       maintenanceText(maintenance({ plan: planOf([defragOf('m2')]) }, { past }), undefined, 40),
@@ -94,7 +94,7 @@ describe('members', () => {
     expect(lines.filter((line) => line.length > 40)).toEqual([]);
   });
 
-  test('names the members of each quota source', () => {
+  test('lists the members for each quota source', () => {
     const sight = sightOf(['m1', 'm2', 'm3', 'm4']);
     const sources = ['metrics', 'configured', 'default', 'status'] as const;
     const members = sight.state.members.map((one, index) => ({
@@ -114,12 +114,12 @@ describe('members', () => {
     expect(text).toMatch(/^m2 .* none +-/m);
   });
 
-  test('begins with CORRUPT', () => {
+  test('starts with the CORRUPT alarm', () => {
     const [first] = clusterText(report([member('m1'), member('m2', { alarms: ['CORRUPT'] })]), maintenance()).split('\n');
     expect(first).toBe('CORRUPT: members have different data (m2)');
   });
 
-  test('begins with NOSPACE, also for members that are down or removed', () => {
+  test('starts with the NOSPACE alarm, even for members that are down or were removed', () => {
     const alarms = [
       { type: 'NOSPACE', memberId: '2a' },
       { type: 'NOSPACE', memberId: 'dead' },
@@ -132,12 +132,12 @@ describe('members', () => {
       error: 'connection refused',
     };
     const full = { ...report([member('m1'), down, member('m3')]), alarms };
-    const told = 'NOSPACE: the quota is reached, so etcd accepts no writes';
-    expect(clusterText(full, maintenance()).split('\n')[0]).toBe(`${told} (m2, member id dead)`);
-    expect(clusterText(full, new Error('x')).split('\n')[0]).toBe(`${told} (member id 2a, member id dead)`);
+    const told = 'NOSPACE: the quota is exceeded, so etcd rejects writes';
+    expect(clusterText(full, maintenance()).split('\n')[0]).toBe(`${told} (m2, member ID dead)`);
+    expect(clusterText(full, new Error('x')).split('\n')[0]).toBe(`${told} (member ID 2a, member ID dead)`);
   });
 
-  test('without a quorum, does not blame members that answer', () => {
+  test('without quorum, does not report responding members as unhealthy', () => {
     const alone = {
       ...report([member('m1', { error: 'request timed out' }), member('m2', { role: 'stray', error: 'foreign' })]),
       quorum: false,
@@ -147,7 +147,7 @@ describe('members', () => {
     expect(unhealthyMembers(alone)).toEqual(['m2']);
   });
 
-  test('works without a plan of maintenance; different terms get a column', () => {
+  test('works without a maintenance plan, and adds a column if the terms differ', () => {
     const members = [
       member('m1', { raftTerm: 6n, version: '3.5.35' }),
       member('m2', { error: 'read failed' }),
@@ -165,7 +165,7 @@ describe('members', () => {
 describe('maintenance', () => {
   const lines = (...given: Parameters<typeof maintenance>): string[] => maintenanceText(maintenance(...given)).split('\n');
 
-  test('nothing is due', () => {
+  test('reports that nothing is due', () => {
     expect(lines({}, { compactRevision: 0n })[0]).toBe('compacted: never');
     expect(lines()).toEqual([
       'compacted: to revision 100 of 5000',
@@ -174,48 +174,48 @@ describe('maintenance', () => {
     ]);
   });
 
-  test('shows the next steps, and what is left out', () => {
+  test('shows the next steps and the skipped steps', () => {
     const plan = planOf([defragOf('m2'), defragOf('m3')], {
       refusals: [{ rule: 'cooldown', member: 'm1', message: 'defragmented 2 h ago', hint: 'wait' }],
     });
     expect(lines({ plan }, { past, kubernetes: true, compactRevision: undefined })).toEqual([
       'compacted: unknown; last by etcd-warden 2h ago, to 4000; Kubernetes compacts this cluster',
-      'maintenance: defrag m2, then defrag m3 (m2 frozen for about 1.6s)',
+      'maintenance: defrag m2, then defrag m3 (m2 blocked for about 1.6s)',
       'not now (cooldown): m1: defragmented 2 h ago',
       'hint: wait',
       'the last round failed 1h ago (member-slow): m3 did not come back',
       'forecast: unknown, because there are too few measurements',
     ]);
     expect(lines({ plan, enabled: false })[1]).toBe(
-      'maintenance: defrag m2, then defrag m3 (m2 frozen for about 1.6s); run it yourself, because maintenance.enabled is off',
+      'maintenance: defrag m2, then defrag m3 (m2 blocked for about 1.6s); run it manually, because maintenance.enabled is off',
     );
   });
 
-  test('marks a guess of the freeze', () => {
+  test('marks a predicted pause that is only a rough estimate', () => {
     const sight = sightOf(['m1', 'm2', 'm3']);
     const members = sight.state.members.map((one) => memberState(one.name, { rate: { bytesPerSecond: 200e6, learned: false } }));
     expect(lines({ plan: planOf([defragOf('m2')]), sight: { ...sight, state: { ...sight.state, members } } })[1]).toBe(
-      'maintenance: defrag m2 (m2 frozen for about 1.6s, a guess)',
+      'maintenance: defrag m2 (m2 blocked for about 1.6s, a rough estimate)',
     );
   });
 
-  test('says why nothing is done now, and when the next try is', () => {
+  test('explains why nothing runs now, and when the next attempt is', () => {
     const plan = planOf([], {
       complete: false,
-      refusals: [{ rule: 'freeze-too-long', member: 'm1', message: 'it would be frozen for 40 s' }],
+      refusals: [{ rule: 'freeze-too-long', member: 'm1', message: 'it would be blocked for 40 s' }],
       againMs: NOW_MS + 2 * HOUR,
     });
     expect(lines({ plan }).slice(1, 4)).toEqual([
       'maintenance: due, but NOT POSSIBLE',
-      'not now (freeze-too-long): m1: it would be frozen for 40 s',
-      'next try: in 2h',
+      'not now (freeze-too-long): m1: it would be blocked for 40 s',
+      'next attempt: in 2h',
     ]);
   });
 
-  test('without a quorum, it does not claim that maintenance is due', () => {
+  test('without quorum, does not claim that maintenance is due', () => {
     const refusals = [{ rule: 'no-quorum', member: undefined, message: 'there is no leader' }] as const;
     expect(lines({ plan: planOf([], { complete: false, refusals }) }).slice(1, 3)).toEqual([
-      'maintenance: waits until the cluster is sound',
+      'maintenance: waiting until the cluster is healthy',
       'not now (no-quorum): there is no leader',
     ]);
   });
@@ -225,23 +225,21 @@ describe('maintenance', () => {
       maintenanceText(maintenance(), { member: 'm1', bytesPerDay: 104_857_600, reachedMs: NOW_MS + 288 * HOUR, from: 'samples', ...fields })
         .split('\n')
         .at(-1)!;
-    expect(forecast({})).toBe('forecast: m1 reaches its quota in 12d (growth 100 MiB a day)');
-    expect(forecast({ from: 'backups' })).toBe(
-      'forecast: m1 reaches its quota in 12d (growth 100 MiB a day, from the sizes of the backups)',
-    );
+    expect(forecast({})).toBe('forecast: m1 will reach its quota in 12d (growth 100 MiB per day)');
+    expect(forecast({ from: 'backups' })).toBe('forecast: m1 will reach its quota in 12d (growth 100 MiB per day, based on backup sizes)');
     expect(forecast({ reachedMs: undefined, bytesPerDay: -1_048_576 })).toBe(
-      'forecast: the quota will not be reached (growth -1.00 MiB a day)',
+      'forecast: the quota will not be reached (growth -1.00 MiB per day)',
     );
   });
 
-  test('a failed look is one line', () => {
+  test('reports a failed probe in one line', () => {
     expect(maintenanceText(new Error('no leader')).split('\n')).toEqual([
-      'maintenance: unknown, because the look at the cluster failed: no leader',
+      'maintenance: unknown, because the cluster probe failed: no leader',
     ]);
     expect(maintenanceJson(new Error('no leader'), undefined)).toEqual({ error: 'no leader' });
   });
 
-  test('in JSON, times are in RFC 3339', () => {
+  test('in JSON, times are in RFC 3339 format', () => {
     expect(
       maintenanceJson(maintenance({ plan: planOf([defragOf('m2')]) }, { past }), {
         member: 'm1',

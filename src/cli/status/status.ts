@@ -31,17 +31,17 @@ import { backupFindings, clusterFindings, quotaFindings } from './findings.ts';
 import { maintenanceJson, maintenanceText } from './maintenance.ts';
 import { protectionFaults, protectionOf, protectionText } from './protection.ts';
 
-/** If members or stores cannot be read, the answer still has the other parts. */
+/** If the members or the stores cannot be read, the result still contains the other parts. */
 export async function status(invocation: Invocation): Promise<Answer> {
   const { loaded, context, options } = invocation;
   if (options['watched'] === true || isOnlyWatched(loaded)) return (await import('./watched.ts')).statusOfWatched(invocation);
   const cluster = clusterOf(loaded.config, chosenCluster(loaded));
   const startedMs = context.now().getTime();
-  // Both requests are shared, so that each member and each store is asked once.
+  // Both requests are shared, so that each member and each store is queried only once.
   const asking = lookAtCluster(accessOf(cluster), { signal: context.signal, logger: context.logger, reads: true });
   const listing = options['clusterOnly'] === true ? undefined : listStores(invocation, cluster);
   const listedBackups = listing?.then((both) => both.catalog);
-  // Maintenance may end before it asks for them; what failed is told below.
+  // Maintenance may finish before it awaits the backups. A failure is reported below.
   listedBackups?.catch(() => undefined);
   const isScheduled = hasSchedule(loaded, cluster);
   const [view, maintenance, listed, work] = await Promise.all([
@@ -69,17 +69,17 @@ export async function status(invocation: Invocation): Promise<Answer> {
   const foreign = backups === undefined || view instanceof Error ? undefined : foreignHistory(backups, view, startedMs);
   const outlook = maintenance instanceof Error ? undefined : outlookOf(maintenance, backups, nowMs);
   const schedule = isScheduled ? nextRuns(cluster, now) : undefined;
-  // Without a configuration file, only the backups tell the name.
+  // Without a configuration file, only the backups provide the cluster name.
   const name = backups?.cluster ?? cluster.name;
   const firstSinceMs = protection?.backups === 0 && work !== undefined ? firstBackupSince(work, nowMs) : undefined;
   const faults = [
     ...clusterFaults(report),
     ...(protection === undefined ? [] : protectionFaults(protection, maxAgeMs, nowMs, firstSinceMs)),
-    ...(foreign === undefined ? [] : [{ codes: [], otherwise: 'the backups are not of this cluster' }]),
+    ...(foreign === undefined ? [] : [{ codes: [], otherwise: 'the backups do not belong to this cluster' }]),
     ...(catalog instanceof Error ? [{ codes: [], otherwise: unreadable(catalog) }] : []),
   ];
   const drilled = loaded.config.file !== undefined && cluster.drill.schedule.cron !== undefined;
-  // A cluster that is well needs none of this, which takes a fifth of the time to load.
+  // A healthy cluster does not need these modules, and loading them takes a fifth of the run time.
   const seen =
     view instanceof Error ? await (await import('../../doctor/silent.ts')).silenceFindings(cluster, view, context) : clusterFindings(view);
   const findings = [
@@ -146,12 +146,12 @@ export async function status(invocation: Invocation): Promise<Answer> {
         : protection && protectionText(protection, backups, { maxAgeMs, nowMs, foreign, firstSinceMs }),
       windowText(window),
       labelled('note', changesRemarks(recorded)),
-      // Without any backup, the daemon waits for no scheduled time.
-      schedule && protection?.backups === 0 && firstSinceMs === undefined && 'the daemon takes the first backup as soon as it runs',
+      // If there is no backup yet, the daemon does not wait for the scheduled time.
+      schedule && protection?.backups === 0 && firstSinceMs === undefined && 'the daemon takes the first backup as soon as it starts',
       schedule && nextRunsText(schedule),
       work && workText(work, isScheduled),
-      // To look at them takes seconds.
-      hasWatched(loaded) && 'the other clusters in the stores: `etcd-warden status --watched`',
+      // Checking the watched clusters takes seconds, so only the command is suggested.
+      hasWatched(loaded) && 'to see the other clusters in the stores: `etcd-warden status --watched`',
       findingsText(advised, faults, steps),
     ],
   };
@@ -188,19 +188,19 @@ async function listStores(
   });
 }
 
-/** The finding of a member can tell more than that it is unhealthy. */
+/** The finding for a member can be more specific than "unhealthy". */
 const UNHEALTHY = ['member-down', 'no-spare-member', 'foreign-member', 'removed-member', 'endpoint-silent'] as const;
 
 function clusterFaults(report: ClusterReport | Error): Fault[] {
-  if (report instanceof Error) return [{ codes: ['no-quorum'], otherwise: 'the members cannot be asked' }];
+  if (report instanceof Error) return [{ codes: ['no-quorum'], otherwise: 'the members cannot be queried' }];
   const { quorum, alarms } = report;
   const unhealthy = unhealthyMembers(report);
   const armed = (type: string): boolean => alarms.some((alarm) => alarm.type === type);
   return [
     ...(quorum === null ? [{ codes: [], otherwise: QUORUM_UNKNOWN }] : []),
     ...(quorum === false ? [{ codes: ['no-quorum'], otherwise: 'no quorum' } as const] : []),
-    ...(armed('CORRUPT') ? [{ codes: ['corrupt-alarm'], otherwise: 'CORRUPT armed' } as const] : []),
-    ...(armed('NOSPACE') ? [{ codes: ['no-space'], otherwise: 'NOSPACE armed' } as const] : []),
+    ...(armed('CORRUPT') ? [{ codes: ['corrupt-alarm'], otherwise: 'the CORRUPT alarm is active' } as const] : []),
+    ...(armed('NOSPACE') ? [{ codes: ['no-space'], otherwise: 'the NOSPACE alarm is active' } as const] : []),
     ...(unhealthy.length === 0 ? [] : [{ codes: UNHEALTHY, otherwise: `unhealthy members: ${unhealthy.join(', ')}` }]),
   ];
 }

@@ -15,7 +15,7 @@ import { verb as dismiss } from '../verbs/dismiss.ts';
 import { verb as ask } from '../verbs/status.ts';
 import { statusOfWatched } from './watched.ts';
 
-describe('clusters that are only watched', () => {
+describe('watched clusters', () => {
   let folder = '';
   let config: object;
   beforeEach(() => {
@@ -36,7 +36,7 @@ describe('clusters that are only watched', () => {
   const told = ({ exitCode, text }: Answer) => ({ exitCode, text: render(text, Infinity).trimEnd() });
   const status = async () => told(await statusOfWatched(invocation({})));
 
-  test('a dismissed one still has its backups, and an empty store has none', async () => {
+  test('a dismissed cluster is not a problem, but an empty store is', async () => {
     expect(await status()).toEqual({
       exitCode: 1,
       text: 'note: store disk has no backups: perhaps its disk is not mounted, or its path is mistyped',
@@ -46,7 +46,7 @@ describe('clusters that are only watched', () => {
     expect(await status()).toEqual({ exitCode: 0, text: 'dismissed until they write again: payments' });
   });
 
-  test('one that lost all its backups is a problem, with the advice of the daemon', async () => {
+  test('a cluster that lost all its backups is a problem, with the same advice as from the daemon', async () => {
     await knownClustersFile(join(folder, 'state')).write(['shop']);
     const { exitCode, text } = await status();
     expect(exitCode).toBe(1);
@@ -59,11 +59,11 @@ describe('clusters that are only watched', () => {
     });
   });
 
-  test('a test restore that is overdue for the daemon is overdue here', async () => {
+  test('a drill that is overdue for the daemon is also overdue here', async () => {
     backUp('payments');
     const drill = { schedule: '0 6 * * 0', maxAge: '14d' };
     writeFileSync(join(folder, 'config.yaml'), JSON.stringify({ ...config, watched: { drill, backup: { maxAge: '3650d' } } }));
-    // Without a daemon on this machine, nothing tells since when drills are expected.
+    // Without a daemon on this host, there is no record of since when drills are expected.
     expect(await status()).toMatchObject({ exitCode: 0 });
     const entry = { store: 'disk', firstMs: Date.now() - 15 * 86_400_000, last: undefined, sound: undefined, failed: undefined };
     await drillMemoryFile(join(folder, 'state'), 'payments').write(new Map([['disk', entry]]));
@@ -72,13 +72,13 @@ describe('clusters that are only watched', () => {
     expect(text).toContain('no drill has succeeded yet, the limit is 14d');
   });
 
-  test('of several with problems, the table stays short', async () => {
+  test('if several clusters have problems, a command is suggested instead of the steps', async () => {
     await knownClustersFile(join(folder, 'state')).write(['shop', 'wiki']);
     const { text } = await status();
-    expect(text).toMatch(/\nwhat to do about one of them: `etcd-warden status --cluster shop`$/);
+    expect(text).toMatch(/\nto see the next steps for one cluster: `etcd-warden status --cluster shop`$/);
   });
 
-  test('beside configured clusters, --watched lists the others', async () => {
+  test('with configured clusters, --watched lists the other clusters', async () => {
     const main = { endpoints: ['http://127.0.0.1:2379'], retention: { keepLast: 1 } };
     const configured = { ...config, clusters: { main } };
     writeFileSync(join(folder, 'config.yaml'), JSON.stringify(configured));
@@ -89,12 +89,12 @@ describe('clusters that are only watched', () => {
     const { json, text } = await watched();
     expect(json).toMatchObject({ watched: [{ cluster: 'payments' }] });
     expect(render(text, Infinity)).toContain('\npayments ');
-    await expect(watched({ cluster: 'main' })).rejects.toThrow('main is configured, not only watched');
+    await expect(watched({ cluster: 'main' })).rejects.toThrow('main is a configured cluster, not a watched cluster');
     writeFileSync(join(folder, 'config.yaml'), JSON.stringify({ ...configured, watch: false }));
-    await expect(watched()).rejects.toThrow('the configuration watches no other clusters');
+    await expect(watched()).rejects.toThrow('the configuration does not watch other clusters');
   });
 
-  test('a mistyped name gets the names that exist', async () => {
+  test('a mistyped name gets a hint with the existing names', async () => {
     backUp('payments');
     await expect(dismiss.run(invocation({}, 'paiments'))).rejects.toMatchObject({ hint: 'did you mean payments?' });
     backUp('checkout');
@@ -106,7 +106,7 @@ describe('clusters that are only watched', () => {
     await expect(statusOfWatched(invocation({ cluster: 'mian' }))).rejects.toMatchObject({ hint: 'did you mean main?' });
   });
 
-  test('in an empty store, a name cannot be found, and the address may be the reason', async () => {
+  test('if a name is not found in an empty store, the hint points to the store location', async () => {
     const hint = 'store disk has no backups: perhaps its disk is not mounted, or its path is mistyped';
     await expect(statusOfWatched(invocation({ cluster: 'shop' }))).rejects.toMatchObject({ hint });
   });

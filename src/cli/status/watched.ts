@@ -1,4 +1,4 @@
-/** The state of the clusters that only `watch` knows, as the daemon judges them. */
+/** Reports the clusters that are known only through `watch`, evaluated with the same rules as in the daemon. */
 import { surveyAll } from '../../backup/other-clusters.ts';
 import type { SurveyResult } from '../../backup/survey.ts';
 import { gapsOf, type OtherCluster } from '../../backup/found-clusters.ts';
@@ -34,7 +34,7 @@ export async function statusOfWatched({ loaded, context }: Invocation): Promise<
   requireWatched(loaded);
   const nowMs = context.now().getTime();
   const only = loaded.selected.cluster;
-  // The daemon remembers them, so that one without any backup is missed.
+  // The daemon records the known clusters, so that a cluster that has lost all its backups is still reported.
   const { memory } = await knownClustersFile(context.config.stateDir).read();
   const known = Object.fromEntries(memory.map((name) => [name, '']));
   const result = await surveyAll({ configured: Object.keys(loaded.config.clusters), known }, context);
@@ -77,21 +77,21 @@ export async function statusOfWatched({ loaded, context }: Invocation): Promise<
   };
 }
 
-/** With --watched, the configuration may have clusters of its own. */
+/** With --watched, the configuration may also define its own clusters. */
 function requireWatched({ config: { clusters, watched }, selected: { cluster = '' } }: LoadedConfig): void {
-  if (watched === undefined) throw usageError('the configuration watches no other clusters', 'set `watch: true` (docs/watch.md)');
+  if (watched === undefined) throw usageError('the configuration does not watch other clusters', 'set `watch: true` (docs/watch.md)');
   if (Object.hasOwn(clusters, cluster))
     throw usageError(
-      `${cluster} is configured, not only watched`,
-      'leave out --watched to see it, or --cluster to see all that are only watched',
+      `${cluster} is a configured cluster, not a watched cluster`,
+      'omit --watched to see this cluster, or omit --cluster to see all watched clusters',
     );
 }
 
-/** The steps for one cluster. For many, they would hide the table. */
+/** Shows the steps only if a single cluster has problems. Steps for many clusters would bury the table. */
 function adviceText([first, ...others]: readonly Row[]): Text {
   const worst = first?.findings[0];
   if (first === undefined || worst === undefined) return undefined;
-  if (others.length > 0) return `what to do about one of them: \`${command('etcd-warden', 'status', '--cluster', first.name)}\``;
+  if (others.length > 0) return `to see the next steps for one cluster: \`${command('etcd-warden', 'status', '--cluster', first.name)}\``;
   const { remedy = FINDINGS[worst.code].act, steps = [] } = worst;
   return steps.length > 0 ? nextText(steps) : ['', remedy];
 }
@@ -105,7 +105,7 @@ async function rowsOf({ name, survey }: OtherCluster, nowMs: number, config: Con
   return [{ name, survey, findings, ageMs: newestComplete && nowMs - newestComplete.timeMs }];
 }
 
-/** Only the daemon of this machine remembers since when it could do drills, and those whose backup is gone. */
+/** Only the daemon on this host records since when drills were possible, and the drills whose backup has been deleted. */
 async function drillsOf(cluster: string, { drills }: SurveyResult, { watched, stateDir }: Config, nowMs: number): Promise<DrillFacts> {
   const { memory } = await drillMemoryFile(stateDir, cluster).read();
   const stores = drills.map((entry) => {
@@ -115,7 +115,7 @@ async function drillsOf(cluster: string, { drills }: SurveyResult, { watched, st
   return { enabled: watched?.drill.schedule.cron !== undefined, maxAgeMs: watched?.drill.maxAgeMs ?? Infinity, stores };
 }
 
-/** What is wrong comes first. */
+/** Clusters with problems sort first. */
 function rank({ findings: [worst] }: Row): number {
   return worst === undefined ? 2 : FINDINGS[worst.code].verdict === 'bad' ? 0 : 1;
 }

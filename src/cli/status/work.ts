@@ -1,4 +1,4 @@
-/** Which processes of etcd-warden work on a cluster, for `status`. */
+/** Reports which etcd-warden processes are working on a cluster, for `status`. */
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
@@ -10,15 +10,15 @@ import { isBackupLockPurpose } from '../../format/released-texts.ts';
 import type { Text } from '../output/text.ts';
 
 export interface WorkReport {
-  /** The daemon that runs the schedule. */
+  /** The active daemon, which runs the schedule. */
   readonly elected: Holder | undefined;
   /** The process that holds the lock, for example for a backup or a defragmentation. */
   readonly lock: Holder | undefined;
-  /** Why these are unknown. */
+  /** The reason why the holders are unknown. */
   readonly error: string | undefined;
 }
 
-/** Two keys are read, at one member or two. */
+/** The timeout for reading two keys from one or two members. */
 const ANSWER_MS = 3_000;
 
 /** Rejects only if the signal aborts. */
@@ -39,19 +39,19 @@ export async function workOn(
     return { ...(await coordination.holders(inTime)), error: undefined };
   } catch (error) {
     signal.throwIfAborted();
-    const reason = limit.aborted ? `etcd did not answer within ${ANSWER_MS / 1000} s` : asError(error).message;
+    const reason = limit.aborted ? `etcd did not respond within ${ANSWER_MS / 1000} s` : asError(error).message;
     return { elected: undefined, lock: undefined, error: reason };
   } finally {
     await coordination.close();
   }
 }
 
-/** A daemon that was just elected first lists the stores. */
+/** A newly elected daemon lists the stores before it takes a backup. */
 const STARTING_MS = 2 * 60_000;
 
 /**
- * If there is no backup yet: since when a process takes one, or a daemon is about to, in ms since 1970.
- * Undefined: neither is known.
+ * For a cluster without backups, returns since when a process has been taking the first backup, or a daemon has been
+ * about to, in Unix milliseconds. Returns undefined if neither is known.
  */
 export function firstBackupSince({ elected, lock }: WorkReport, nowMs: number): number | undefined {
   const sinceOf = (holder: Holder | undefined): number | undefined => {
@@ -63,16 +63,16 @@ export function firstBackupSince({ elected, lock }: WorkReport, nowMs: number): 
   return electedMs !== undefined && nowMs - electedMs < STARTING_MS ? electedMs : undefined;
 }
 
-/** The fields of docs/json.md. */
+/** Returns the JSON fields that docs/json.md describes. */
 export function describeWork({ elected, lock, error }: WorkReport): Record<keyof WorkReport, string | undefined> {
   return { elected: elected && describeHolder(elected), lock: lock && describeHolder(lock), error };
 }
 
-/** @param isScheduled a daemon should run */
+/** @param isScheduled whether a daemon is expected to be running */
 export function workText(work: WorkReport, isScheduled: boolean): Text {
   const { elected, lock, error } = describeWork(work);
   if (error !== undefined) return isScheduled && `daemon: unknown: ${error}`;
   const none =
-    'NONE IS ELECTED. Unless one has just started, no backup is taken by schedule: start `etcd-warden run`, or let a timer run `etcd-warden backup`';
-  return [(isScheduled || elected !== undefined) && `daemon: ${elected ?? none}`, lock !== undefined && `at work on the members: ${lock}`];
+    'NONE IS ACTIVE. Unless a daemon has just started, no scheduled backups are taken: start `etcd-warden run`, or run `etcd-warden backup` from a timer';
+  return [(isScheduled || elected !== undefined) && `daemon: ${elected ?? none}`, lock !== undefined && `cluster lock held by: ${lock}`];
 }

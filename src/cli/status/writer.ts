@@ -1,4 +1,4 @@
-/** Names the largest writer in `status`, if the quota is in danger. */
+/** Reports the largest writer in `status` if the quota is at risk. */
 import { wardenCommand } from '../../doctor/rolling/access.ts';
 import type { JobContext } from '../../context.ts';
 import { type Asked, findLargestWriter, largestWriterText, summaryWords } from '../../writers/largest.ts';
