@@ -50,8 +50,8 @@ function combined(
 }
 
 /**
- * Adds a backup that all its stores have just confirmed, so that they need not be listed again.
- * @param acceptances those that were written with the backup
+ * Adds a backup that all its stores have just confirmed, so that the stores need not be listed again.
+ * @param acceptances the acceptances that were written with the backup
  */
 export function withNewBackup(catalog: Catalog, manifest: Manifest, acceptances: readonly Acceptance[]): Catalog {
   const { id, cluster, stores, proof, keyCount } = manifest;
@@ -75,11 +75,11 @@ function withSameLineages<T extends Pick<Backup, 'manifest'>>(backups: readonly 
 }
 
 interface Known {
-  /** Newest first. */
+  /** The checks of the backup, newest first. */
   readonly facts: readonly FoundCheck[];
-  /** Another store has another manifest. Either may be wrong, so no copy counts as verified. */
+  /** The stores have different manifests for the backup. Any of them may be wrong, so no copy counts as verified. */
   readonly differs: boolean;
-  /** Members that the backups of this lineage name. */
+  /** The number of members named by the backups of this lineage. */
   readonly members: number;
 }
 
@@ -106,8 +106,7 @@ function assembleBackup(
     const isWhole = found?.status === 'present' && data === 'present' && !failed;
     if (isWhole) whole.add(store);
     const soundMs = soundTimes(verifies);
-    // `keyCount` shows that the whole backup was read. A proof is not required, because members may
-    // refuse one.
+    // `keyCount` shows that the entire backup was read. A proof is not required, because members may reject the request for one.
     const wasRead = manifest.proof !== undefined || manifest.keyCount !== undefined || soundMs.content !== undefined;
     const verified = isWhole && suspect === undefined && !differs && wasRead;
     const files = filesOf(scan, manifest);
@@ -131,7 +130,7 @@ function assembleBackup(
   };
 }
 
-/** Time of the last success at each level or higher. */
+/** Returns, for each level, the time of the last successful check at that level or higher. */
 function soundTimes(verifies: readonly FoundCheck[]): Copy['soundMs'] {
   const times: Partial<Record<NonNullable<Check['level']>, number>> = {};
   for (const [depth, level] of LEVELS.entries()) {
@@ -142,8 +141,8 @@ function soundTimes(verifies: readonly FoundCheck[]): Copy['soundMs'] {
 }
 
 /**
- * The newest check with a result. But a success does not clear a failure at a higher level, and an
- * unreadable check counts as failed unless a newer one succeeded.
+ * Picks the newest check with a result. However, a success does not clear a failure at a higher level, and an
+ * unreadable check counts as failed unless a newer check succeeded.
  */
 function verdictOf(verifies: readonly FoundCheck[]): { readonly failed: boolean; readonly check: Check | undefined } {
   let cleared = -1;
@@ -160,12 +159,12 @@ function proofIn(facts: readonly FoundCheck[]): Proof | undefined {
   return facts.find(({ check }) => check?.outcome === 'ok' && check.proof !== undefined)?.check?.proof;
 }
 
-/** All stores have the same drills, so each counts once. */
+/** Every store has a copy of each drill result, so duplicates are removed. */
 function drillsIn(facts: readonly FoundCheck[]): readonly Check[] {
   return distinct(facts.flatMap(({ kind, check }) => (kind === 'drill' && check !== undefined ? [check] : [])));
 }
 
-/** An unreadable hold still counts, because its name shows the kind. */
+/** An unreadable hold still counts, because its object key shows the kind. */
 function holdIn(facts: readonly FoundCheck[]): string | undefined {
   const newest = facts.find(({ kind }) => kind === 'hold' || kind === 'release');
   if (newest?.kind !== 'hold') return undefined;
@@ -177,7 +176,7 @@ function suspicionIn(facts: readonly FoundCheck[]): string | undefined {
   return newest && (newest.check?.reason ?? `${newest.key} gives no reason`);
 }
 
-/** In the same millisecond, failures, holds and unreadable checks come first. */
+/** Within the same millisecond, failures, holds and unreadable checks sort first. */
 function newestFirst(a: FoundCheck, b: FoundCheck): number {
   const caution = ({ kind, check }: FoundCheck): number => Number(kind === 'hold' || check === undefined || check.outcome === 'failed');
   return b.timeMs - a.timeMs || caution(b) - caution(a);
@@ -189,7 +188,7 @@ function dataOf(scan: StoreScan, { cluster, id, stored }: Manifest): Copy['data'
   return object.size === stored.bytes ? 'present' : 'wrong-size';
 }
 
-/** Unless the files have stores of their own, they belong to every copy. */
+/** Unless the manifest lists separate stores for the files, every copy must include them. */
 function filesOf(scan: StoreScan, { cluster, id, files }: Manifest): Copy['files'] {
   const object = scan.files.get(filesKey(cluster, id));
   if (files === undefined || (object === undefined && files.stores?.includes(scan.store) === false)) return undefined;
@@ -200,7 +199,7 @@ function differenceOf(scan: StoreScan, manifest: Manifest): Oddity[] {
   const found = scan.manifests.get(manifest.id);
   if (found?.manifest === undefined || isSame(found.manifest, manifest)) return [];
   const { key, modified } = found.info;
-  return [{ store: scan.store, key, kind: 'manifests-differ', detail: 'another store has a different manifest of this backup', modified }];
+  return [{ store: scan.store, key, kind: 'manifests-differ', detail: 'another store has a different manifest for this backup', modified }];
 }
 
 /** Decoded manifests have their fields in the same order, so equal manifests have equal JSON. */
@@ -215,7 +214,7 @@ function dataWithoutManifest(scan: StoreScan): Oddity[] {
       store: scan.store,
       key,
       kind: 'data-without-manifest',
-      detail: `${size} bytes of a backup that is unfinished, is being removed, or has lost its manifest: \`etcd-warden import\` reads it`,
+      detail: `${size} bytes of a backup that is incomplete, is being removed, or has lost its manifest: \`etcd-warden import\` can read it`,
       modified,
     }));
 }

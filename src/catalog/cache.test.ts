@@ -23,8 +23,8 @@ function gets(calls: readonly string[]): number {
   return calls.filter((call) => call.startsWith('get')).length;
 }
 
-describe('the cache of the catalog', () => {
-  test('this process and the next one read each object only once', async () => {
+describe('the catalog cache', () => {
+  test('each object is read only once, even across processes', async () => {
     const folder = newFolder();
     const store = memoryStore('local');
     const { id } = seedBackup([store]);
@@ -46,7 +46,7 @@ describe('the cache of the catalog', () => {
     expect((await readCatalog([store], 'prod', { signal, cache })).backups[0]!.manifest.label).toBe('other');
   });
 
-  test('the cache forgets deleted objects', async () => {
+  test('deleted objects are dropped from the cache', async () => {
     const folder = newFolder();
     const cache = fileCache(folder);
     const store = memoryStore('local');
@@ -57,7 +57,7 @@ describe('the cache of the catalog', () => {
     expect(readFileSync(join(folder, 'catalog.local.prod'), 'utf8').split('\n')[2]).toBe('[]');
   });
 
-  test('a read-only state folder does no harm', async () => {
+  test('a read-only state directory is tolerated', async () => {
     const file = join(root, 'file');
     writeFileSync(file, '');
     const store = memoryStore('local');
@@ -71,11 +71,14 @@ describe('the cache of the catalog', () => {
     ['truncated', (good: Buffer) => good.subarray(0, good.length / 2)],
     ['empty', () => Buffer.alloc(0)],
     ['random bytes', () => randomBytes(500)],
-    ['a flipped bit', (good: Buffer) => Buffer.from(good.map((byte, index) => (index === good.length - 20 ? byte ^ 1 : byte)))],
-    ['JSON of another shape', () => Buffer.from(digested('{"a":[1]}'))],
-    ['entries of another shape', () => Buffer.from(digested('[[1,2,3,4],null]'))],
-    ['of a newer version', (good: Buffer) => Buffer.from(good.toString().replace('cache 1', 'cache 2'))],
-    ['without lines', () => Buffer.from('etcd-warden catalog cache 1')],
+    [
+      'corrupted by a flipped bit',
+      (good: Buffer) => Buffer.from(good.map((byte, index) => (index === good.length - 20 ? byte ^ 1 : byte))),
+    ],
+    ['JSON of a different shape', () => Buffer.from(digested('{"a":[1]}'))],
+    ['a list of malformed entries', () => Buffer.from(digested('[[1,2,3,4],null]'))],
+    ['from a newer version', (good: Buffer) => Buffer.from(good.toString().replace('cache 1', 'cache 2'))],
+    ['only a header', () => Buffer.from('etcd-warden catalog cache 1')],
   ])('a cache file that is %s is ignored and replaced', async (_, spoil) => {
     const folder = newFolder();
     const store = memoryStore('local');

@@ -1,12 +1,12 @@
 /**
- * A local copy of manifests and checks, which never change in a store. If a file is missing or damaged,
- * the catalog reads the objects from the store again.
+ * A local cache of manifests and checks, which are immutable in a store. If a cache file is missing or damaged, the
+ * catalog re-reads the objects from the store.
  */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { readSmallFile, replaceSmallFile } from '../store/local/small-file.ts';
 
-/** The catalog reads an object again when the store lists another size or time. */
+/** The catalog re-reads an object when the store lists it with a different size or modification time. */
 export interface CachedObject {
   readonly size: number;
   readonly modifiedMs: number;
@@ -18,11 +18,11 @@ export type CachedObjects = ReadonlyMap<string, CachedObject>;
 export interface CatalogCache {
   /** Never rejects. */
   load(store: string, cluster: string): Promise<CachedObjects>;
-  /** Replaces all objects of this cluster in the cache. Never rejects. */
+  /** Replaces all cached objects of this cluster. Never rejects. */
   save(store: string, cluster: string, objects: CachedObjects): Promise<void>;
 }
 
-/** Change the number when the layout changes: files of other versions are ignored. */
+/** Increment the number when the layout changes. Files of other versions are ignored. */
 const MAGIC = 'etcd-warden catalog cache 1';
 
 export function fileCache(folder: string): CatalogCache {
@@ -38,7 +38,7 @@ export function fileCache(folder: string): CatalogCache {
         const entries = JSON.parse(body) as readonly [string, number, number, string][];
         return new Map(entries.map(([key, size, modifiedMs, base64]) => [key, { size, modifiedMs, body: Buffer.from(base64, 'base64') }]));
       } catch {
-        return new Map(); // missing, unreadable or invalid
+        return new Map(); // The file is missing, unreadable or invalid.
       }
     },
     async save(store, cluster, objects) {
@@ -49,11 +49,11 @@ export function fileCache(folder: string): CatalogCache {
       const digest = sha256(body);
       if (savedDigests.get(path) === digest) return;
       try {
-        // No sync: after a power loss the digest reveals an incomplete file.
+        // No fsync is needed: after a power loss, the digest reveals an incomplete file.
         await replaceSmallFile(path, `${MAGIC}\n${digest}\n${body}`, { synced: false });
         savedDigests.set(path, digest);
       } catch {
-        // Without the cache, the next run only takes longer.
+        // Without the cache, the next run is merely slower.
       }
     },
   };

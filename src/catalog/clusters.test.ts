@@ -10,7 +10,7 @@ function setBody(store: MemoryStore, key: string, body: string): void {
   store.objects.set(key, { body: Buffer.from(body), modified: new Date('2026-11-22T10:00:00.000Z') });
 }
 
-/** As `name: store count, ...`. */
+/** Lists the clusters, each formatted as `name: store count, ...`. */
 async function together(stores: readonly MemoryStore[], failed: string[] = []): Promise<string[]> {
   const found: string[] = [];
   const options = {
@@ -23,8 +23,8 @@ async function together(stores: readonly MemoryStore[], failed: string[] = []): 
   return found;
 }
 
-describe('names of clusters', () => {
-  test('clusters with a common beginning of their names are separate', async () => {
+describe('cluster names', () => {
+  test('clusters whose names share a prefix are kept separate', async () => {
     const store = memoryStore('local');
     for (const cluster of ['prod', 'prod-2', 'prod2', 'v1', 'env1']) seedBackup([store], { cluster });
     expect((await readCatalog([store], 'prod', { signal })).backups).toHaveLength(1);
@@ -32,7 +32,7 @@ describe('names of clusters', () => {
     expect(await listClusters([store], { signal })).toEqual({ clusters: ['env1', 'prod', 'prod-2', 'prod2', 'v1'], unreachable: [] });
   });
 
-  test('folders without an object of ours are not clusters', async () => {
+  test('directories without an etcd-warden object are not clusters', async () => {
     const store = memoryStore('local');
     seedBackup([store]);
     setBody(store, 'README', '');
@@ -42,7 +42,7 @@ describe('names of clusters', () => {
     expect((await listClusters([store], { signal })).clusters).toEqual(['prod']);
   });
 
-  test('a store that cannot be listed is named', async () => {
+  test('a store that cannot be listed is reported', async () => {
     const [local, s3] = [memoryStore('local'), memoryStore('s3')];
     seedBackup([local]);
     s3.fail('list', new Error('403'));
@@ -51,8 +51,8 @@ describe('names of clusters', () => {
   });
 });
 
-describe('a look at several stores', () => {
-  test('needs one list of each, and tells which store has which cluster', async () => {
+describe('listing several stores', () => {
+  test('lists each store once, and reports which store has which cluster', async () => {
     const [local, s3] = [memoryStore('local'), memoryStore('s3')];
     for (const cluster of ['prod', 'prod-2']) seedBackup([local, s3], { cluster });
     seedBackup([s3], { cluster: 'prod0' });
@@ -61,7 +61,7 @@ describe('a look at several stores', () => {
     expect([...local.calls, ...s3.calls]).toEqual(['list ', 'list ']);
   });
 
-  test('jumps over thousands of foreign objects, and of recorded changes', async () => {
+  test('skips thousands of foreign objects and change log segments', async () => {
     const store = memoryStore('s3');
     seedBackup([store], { cluster: 'prod' });
     seedBackup([store], { cluster: 'zoo' });
@@ -74,7 +74,7 @@ describe('a look at several stores', () => {
     expect(store.calls).toHaveLength(3);
   });
 
-  test('goes on without a store that is silent or fails', async () => {
+  test('continues without a store that hangs or fails', async () => {
     const [good, silent, broken] = [memoryStore('good'), memoryStore('silent'), memoryStore('broken')];
     for (const cluster of ['a', 'b']) seedBackup([good, silent, broken], { cluster });
     broken.fail('list', new Error('403'));
@@ -86,8 +86,8 @@ describe('a look at several stores', () => {
       }
     };
     const failed: string[] = [];
-    // Whether `b` has begun is known only from its first object.
+    // Only the first object of `b` shows that the listing of `a` is complete.
     expect(await together([good, silent, broken], failed)).toEqual(['a: good 2', 'b: good 2']);
-    expect(failed.sort()).toEqual(['broken: 403', expect.stringMatching(/^silent: silent did not answer for /)]);
+    expect(failed.sort()).toEqual(['broken: 403', expect.stringMatching(/^silent: silent did not respond for /)]);
   });
 });

@@ -1,6 +1,6 @@
 /**
- * Finds the clusters in stores. All objects of a cluster follow each other in the list of a store, so one pass over
- * the list finds every cluster with its objects.
+ * Finds the clusters in stores. A store lists the objects of a cluster contiguously, so one pass over the listing finds
+ * every cluster with its objects.
  */
 import { asError, WardenError } from '../errors.ts';
 import { formatDurationShort } from '../config/units.ts';
@@ -9,12 +9,12 @@ import { compareKeys } from '../store/keys.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
 import type { Catalog } from './types.ts';
 
-/** Buckets list this many objects in one answer. So a new request, to jump over useless objects, pays only after as many. */
+/** Buckets list this many objects per response, so a new request to skip irrelevant objects only pays off after this many. */
 const JUMP_AFTER = 1_000;
 
 interface ListedCluster {
   readonly name: string;
-  /** Those that a catalog reads. Empty if only names were asked for. */
+  /** The objects that a catalog reads. Empty if only names were requested. */
   readonly objects: readonly ObjectInfo[];
 }
 
@@ -25,7 +25,7 @@ interface PassOptions {
   readonly onAnswer?: () => void;
 }
 
-/** In the order of the store. Holds the objects of one cluster in memory. */
+/** Yields the clusters in listing order. Keeps the objects of one cluster in memory. */
 async function* clustersOn(store: Store, { signal, namesOnly = false, onAnswer = () => {} }: PassOptions): AsyncGenerator<ListedCluster> {
   let folder = '';
   let isOurs = false;
@@ -56,12 +56,12 @@ async function* clustersOn(store: Store, { signal, namesOnly = false, onAnswer =
   if (isOurs) yield { name: folder, objects };
 }
 
-/** Sorts after all keys in the folder, because `0` is the character after `/`. */
+/** Returns a key that sorts after all keys in the directory, because `0` is the character after `/`. */
 function endOf(folder: string | undefined): string | undefined {
   return folder === undefined ? undefined : `${folder}0`;
 }
 
-/** Names of all clusters with any object of ours in these stores, sorted. */
+/** Returns the sorted names of all clusters that have an etcd-warden object in these stores. */
 export async function listClusters(
   stores: readonly Store[],
   { signal }: { readonly signal: AbortSignal },
@@ -81,19 +81,22 @@ export async function listClusters(
 
 export interface HeldCluster {
   readonly name: string;
-  /** By store that has the cluster. */
+  /** The objects of the cluster, for each store that has any. */
   readonly listed: ReadonlyMap<Store, readonly ObjectInfo[]>;
 }
 
 interface JointOptions {
   readonly signal: AbortSignal;
-  /** How long a store may be silent. */
+  /** How long to wait for a store to respond. */
   readonly quietMs: number;
-  /** Clusters that come after this are not listed on the store. */
+  /** Called when a store fails. The remaining clusters are not listed on that store. */
   readonly failed: (store: Store, error: Error) => void;
 }
 
-/** Passes over all stores at the same pace, so that each cluster comes once. @throws only when the signal aborts */
+/**
+ * Lists all stores in lockstep, so that each cluster is yielded once.
+ * @throws only when the signal aborts
+ */
 export async function* clustersOnAll(stores: readonly Store[], { signal, quietMs, failed }: JointOptions): AsyncGenerator<HeldCluster> {
   const passes = stores.map((store) => new Pass(store, signal, quietMs, failed));
   await Promise.all(passes.map((pass) => pass.advance()));
@@ -127,7 +130,7 @@ class Pass {
       signal: AbortSignal.any([signal, this.#late.signal]),
       onAnswer: () => void this.#timer?.refresh(),
     });
-    // A disk that hangs ignores the signal.
+    // A hung disk ignores the signal.
     this.#silence = new Promise((_, reject) => {
       this.#late.signal.addEventListener('abort', () => reject(asError(this.#late.signal.reason)), { once: true });
     });
@@ -135,7 +138,7 @@ class Pass {
   }
 
   async advance(): Promise<void> {
-    // Only while the store is asked: between two clusters, it may wait for long.
+    // The timer runs only during a request, because the caller may take a long time between two clusters.
     this.#timer = setTimeout(() => this.#late.abort(this.#tooSlow()), this.#quietMs);
     try {
       const { value, done } = await Promise.race([this.#clusters.next(), this.#silence]);
@@ -150,9 +153,9 @@ class Pass {
   }
 
   #tooSlow(): WardenError {
-    return new WardenError('store-slow', `${this.store.name} did not answer for ${formatDurationShort(this.#quietMs)}`, {
-      // The store may have refused each attempt, and would have gone on.
-      hint: '`etcd-warden config check --connect` names the reason',
+    return new WardenError('store-slow', `${this.store.name} did not respond for ${formatDurationShort(this.#quietMs)}`, {
+      // The store may have rejected every attempt while the client was still retrying.
+      hint: '`etcd-warden config check --connect` shows the reason',
     });
   }
 }

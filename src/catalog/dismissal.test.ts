@@ -13,14 +13,14 @@ test('a cluster is dismissed until it writes again', async () => {
   expect(await isDismissed()).toBe(false);
   seedAcceptance([store], { kind: 'ended', backup, time: '2026-11-22T10:00:00.000Z' });
   expect(await isDismissed()).toBe(true);
-  // Retention of its own daemon may still work.
+  // The cluster's own daemon may still be applying retention.
   seedBackup([store], { time: '2026-11-19T10:00:00.000Z' });
   expect(await isDismissed()).toBe(true);
   seedBackup([store], { time: '2026-11-21T10:00:00.000Z' });
   expect(await isDismissed()).toBe(false);
 });
 
-test('a last backup with a date in the future does not hide later ones', async () => {
+test('a future-dated last backup does not hide later backups', async () => {
   const store = memoryStore('s3');
   const backup = seedBackup([store], { time: '2036-01-01T10:00:00.000Z' }).id;
   seedAcceptance([store], { kind: 'ended', backup, time: '2026-11-22T10:00:00.000Z' });

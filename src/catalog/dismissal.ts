@@ -1,13 +1,13 @@
-/** Whether a person has said that the cluster ended for good. */
+/** Determines whether an operator has declared the cluster permanently decommissioned. */
 import { timeOfId } from '../format/ids.ts';
 import type { Acceptance } from '../format/types.ts';
 import { isImported, type Catalog } from './types.ts';
 
-/** Undefined also after the cluster has written again. */
+/** Returns undefined if the cluster was never dismissed, or has written a backup since. */
 export function dismissalOf({ acceptances, backups }: Pick<Catalog, 'acceptances' | 'backups'>): Acceptance | undefined {
   const last = acceptances.findLast(({ kind }) => kind === 'ended');
   if (last === undefined) return undefined;
-  // The clock of the last backup may have been ahead.
+  // The clock of the host that took the last backup may have been ahead.
   const sinceMs = Math.min(Date.parse(last.time), timeOfId(last.backup ?? '') ?? Infinity);
   const isBack = backups.some((backup) => !isImported(backup) && backup.id !== last.backup && backup.timeMs > sinceMs);
   return isBack ? undefined : last;

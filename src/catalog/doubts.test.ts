@@ -3,31 +3,31 @@ import { bounded } from './doubts.ts';
 
 const DAY_MS = 86_400_000;
 
-/** Places of the doubted ones among days in the order of the content. */
+/** Returns the indexes of the uncertain timestamps, given days in the order of the data. */
 function doubted(...days: readonly number[]): number[] {
   return bounded(days, (day) => day * DAY_MS).flatMap(({ doubt }, index) => (doubt === undefined ? [] : [index]));
 }
 
-describe('the smallest set of wrong times that explains a contradiction', () => {
+describe('the smallest set of wrong timestamps that explains a contradiction', () => {
   test.each([
     ['one clock a week behind', [5, 6, 7, 8, 2], [4]],
     ['one clock 60 days ahead', [5, 6, 67, 8, 9], [2]],
-    ['two at different times', [1, 9, 2, 3, 0, 4], [1, 4]],
+    ['two wrong clocks at different times', [1, 9, 2, 3, 0, 4], [1, 4]],
     ['a clock that stayed wrong for some time', [1, 2, 3, 4, 62, 63, 7, 8, 9], [4, 5]],
     ['nothing', [1, 2, 2, 3], []],
   ])('%s', (_, days, expected) => expect(doubted(...days)).toEqual(expected));
 
-  test('if several sets are equally small, all of them are doubted', () => {
+  test('if several sets are equally small, all of them are uncertain', () => {
     expect(doubted(2, 1)).toEqual([0, 1]);
     expect(doubted(1, 5, 3, 7)).toEqual([1, 2]);
   });
 });
 
-test('times that differ by less than a minute are no contradiction', () => {
+test('timestamps that differ by less than a minute are not a contradiction', () => {
   expect(bounded([100_000, 70_000, 200_000], (time) => time).every(({ doubt }) => doubt === undefined)).toBe(true);
 });
 
-test('a doubted time lies between its neighbours, and the corrected times grow', () => {
+test('an uncertain timestamp is bounded by its neighbors, and corrected timestamps increase', () => {
   const times = bounded(
     [1, 2, 9, 0, 4, 5].map((day) => day * DAY_MS),
     (time) => time,

@@ -1,26 +1,26 @@
 /**
- * Finds the times that contradict the order of the content. The smallest set of wrong times explains a
- * contradiction best. If several sets are equally small, all their times are doubted.
+ * Finds timestamps that contradict the order of the data. The smallest set of wrong timestamps best explains a
+ * contradiction. If several sets are equally small, all their timestamps are marked as uncertain.
  */
 
 export interface Doubt {
-  /** The data is newer than this, in ms since 1970. Undefined if no trusted time is older. */
+  /** The data is newer than this time, in epoch ms. Undefined if there is no older trusted timestamp. */
   readonly afterMs: number | undefined;
-  /** The data is older than this. Undefined if no trusted time is newer. */
+  /** The data is older than this time. Undefined if there is no newer trusted timestamp. */
   readonly beforeMs: number | undefined;
 }
 
 export interface Bounded<T> {
   readonly item: T;
-  /** Its time, or for a doubted one the nearest time that fits. Grows along the sequence. */
+  /** The item's timestamp or, if that is uncertain, the nearest consistent time. Increases along the sequence. */
   readonly asOfMs: number;
   readonly doubt: Doubt | undefined;
 }
 
-/** Clocks of machines that take turns differ a little, and members lag a little. That is no contradiction. */
+/** Slight clock skew between hosts and slight member lag do not count as contradictions. */
 const TOLERANCE_MS = 60_000;
 
-/** @param items the oldest data first */
+/** @param items sorted by their data, oldest first */
 export function bounded<T>(items: readonly T[], timeOf: (item: T) => number): Bounded<T>[] {
   const times: number[] = [];
   for (const item of items) {
@@ -46,21 +46,21 @@ export function bounded<T>(items: readonly T[], timeOf: (item: T) => number): Bo
   });
 }
 
-/** Whether each time is in all of the longest subsequences that never go back. */
+/** Returns, for each timestamp, whether it is part of every longest non-decreasing subsequence. */
 function inEveryLongestRow(times: readonly number[]): boolean[] {
   const endingHere = rowLengths(times);
   const beginningHere = rowLengths(times.toReversed().map((time) => -time)).reverse();
   const longest = endingHere.reduce((most, length) => Math.max(most, length), 0);
   const candidates = times.map((_, index) => endingHere[index]! + beginningHere[index]! - 1 === longest);
-  // Each longest row has exactly one time at each place.
+  // Each longest subsequence has exactly one timestamp at each position.
   const rivals = new Map<number, number>();
   for (const [index, length] of endingHere.entries()) if (candidates[index] === true) rivals.set(length, (rivals.get(length) ?? 0) + 1);
   return candidates.map((isCandidate, index) => isCandidate && rivals.get(endingHere[index]!) === 1);
 }
 
-/** For each time: the length of the longest subsequence that ends there and never goes back. */
+/** Returns, for each timestamp, the length of the longest non-decreasing subsequence that ends there. */
 function rowLengths(times: readonly number[]): number[] {
-  /** The lowest last time of all rows of a length. */
+  /** For each length, the lowest final timestamp of all subsequences of that length. */
   const lowest: number[] = [];
   return times.map((time) => {
     let [from, to] = [0, lowest.length];

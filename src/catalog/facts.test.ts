@@ -14,7 +14,7 @@ function at(time: string): FactContext {
 }
 
 describe('facts', () => {
-  test('hold and release have the same name on every store', async () => {
+  test('a hold and a release have the same object key on every store', async () => {
     const stores = [memoryStore('local'), memoryStore('s3')];
     const manifest = seedBackup(stores);
     await holdBackup(stores, manifest, 'before upgrade', at('11:00'));
@@ -32,7 +32,7 @@ describe('facts', () => {
     expect((await readCatalog(stores, 'prod', { signal })).backups[0]!.held).toBe('no reason given');
   });
 
-  test('two checks of the same millisecond have different names', async () => {
+  test('two checks in the same millisecond have different object keys', async () => {
     const stores = [memoryStore('local')];
     const { id } = seedBackup(stores);
     for (const outcome of ['ok', 'failed'] as const)
@@ -40,7 +40,7 @@ describe('facts', () => {
     expect((await readCatalog(stores, 'prod', { signal })).backups[0]!.copies[0]).toMatchObject({ check: { outcome: 'failed' } });
   });
 
-  test('a failed check counts although an earlier success came from a machine whose clock is ahead', async () => {
+  test('a failed check counts even if an earlier success came from a host whose clock is ahead', async () => {
     const stores = [memoryStore('local')];
     const manifest = seedBackup(stores);
     seedCheck(stores, { id: manifest.id, kind: 'verify', level: 'proved', time: '2026-12-24T11:00:00.000Z' });
@@ -64,7 +64,7 @@ describe('facts', () => {
     );
   });
 
-  test('a silent store is named, and does not delay the others for long', async () => {
+  test('an unresponsive store is reported, and does not delay the other stores for long', async () => {
     const [local, s3] = [memoryStore('local'), memoryStore('s3')];
     const manifest = seedBackup([local, s3]);
     s3.put = () => new Promise(() => {});

@@ -1,4 +1,4 @@
-/** Writes later facts. All stores get the same objects, so that one store alone has all facts. */
+/** Writes facts that are recorded after a backup. All stores get the same objects, so that any single store has all facts. */
 import { WardenError } from '../errors.ts';
 import { encodeAcceptance, encodeCheck, FACT_SCHEMA } from '../format/facts.ts';
 import { IMPORTED_LINEAGE, type RandomBytes } from '../format/ids.ts';
@@ -11,31 +11,31 @@ import type { Store } from '../store/types.ts';
 import type { Backup, Catalog } from './types.ts';
 
 export interface FactContext {
-  /** `etcd-warden <version>`. */
+  /** The writer, as `etcd-warden <version>`. */
   readonly tool: string;
   readonly now: Date;
   readonly random: RandomBytes;
   readonly signal: AbortSignal;
-  /** Undefined if no key is configured. */
+  /** Undefined if no signing key is configured. */
   readonly signer?: Signer | undefined;
-  /** How long to wait for the other stores once one has the fact, ms. */
+  /** How long to wait for the other stores after the first store has written the fact. */
   readonly patienceMs?: number;
 }
 
 export interface FactOutcome {
   readonly store: string;
-  /** Why the store does not have the fact. */
+  /** The reason why the fact was not written to the store. */
   readonly error: Error | undefined;
-  /** The store may only be read, so this machine keeps the fact. */
+  /** The store is read-only, so the fact is kept on this host. */
   readonly onlyHere?: true;
 }
 
-/** A person or a restore waits for the stores. */
+/** The timeout is short because an operator or a restore is waiting. */
 const PATIENCE_MS = 15_000;
 
 /**
- * Pass only the store that was read for a `verify`, and all stores of the cluster for other kinds.
- * @throws the first store's error when no store took the fact; so do all functions of this file
+ * For a `verify`, pass only the store that was read. For other kinds, pass all stores of the cluster.
+ * @throws the first store's error if the write failed on every store, as do all functions in this file
  */
 export async function writeCheck(
   stores: readonly Store[],
@@ -50,8 +50,8 @@ export async function writeCheck(
 }
 
 /**
- * The newest check of a kind counts, by the time in its name. So a new one is dated after the others,
- * although the clock of another machine may have been ahead.
+ * The newest check of a kind wins, by the time in its object key. A new check is therefore dated after the existing
+ * ones, even if another host's clock was ahead.
  */
 export async function datedAfter(
   kinds: readonly Check['kind'][],
@@ -78,8 +78,8 @@ export async function datedAfter(
 }
 
 /**
- * Ends a hold. Retention also protects the newest verified backup of an earlier generation. To let that
- * backup go, this releases the generation too.
+ * Releases a hold. Retention also protects the newest verified backup of an earlier generation, so releasing that
+ * backup releases its generation too.
  */
 export async function releaseBackup(
   stores: readonly Store[],
@@ -113,8 +113,8 @@ export async function writeAcceptance(
 }
 
 /**
- * Stores the record of a restore. The catalog then accepts the next generation with its cluster id.
- * @param cluster name for the backups of the restored cluster; undefined if the source was a file
+ * Stores a restore record. The catalog then accepts the next generation that has the restored cluster's ID.
+ * @param cluster the name under which the restored cluster is backed up; undefined if the source was a file
  */
 export async function announceRestore(
   stores: readonly Store[],
@@ -150,5 +150,5 @@ async function putEverywhere(
 }
 
 function tooSlow({ name }: Store, patienceMs: number): WardenError {
-  return new WardenError('store-slow', `${name} did not take the object within ${patienceMs / 1000} s after another store did`);
+  return new WardenError('store-slow', `${name} did not store the object within ${patienceMs / 1000} s after another store did`);
 }

@@ -15,7 +15,7 @@ seedCheck([store], { id: damaged.id, kind: 'verify', outcome: 'failed' });
 const catalog = await readCatalog([store], 'prod', { signal });
 
 describe('finding a backup', () => {
-  test('by id, or by its unique beginning', () => {
+  test('a backup is found by its ID or by a unique ID prefix', () => {
     expect(findBackup(catalog, nine.id).id).toBe(nine.id);
     expect(findBackup(catalog, '20261122T09').id).toBe(nine.id);
     expect(findBackup(catalog, damaged.id).id).toBe(damaged.id);
@@ -26,20 +26,20 @@ describe('finding a backup', () => {
     expect(() => findBackup(catalog, '20251122')).not.toThrow('did you mean');
   });
 
-  test('an ambiguous beginning is refused with the candidates', () => {
+  test('an ambiguous prefix is refused, and the error lists the candidates', () => {
     expect(() => findBackup(catalog, '20261122')).toThrow(
-      expect.objectContaining({ code: 'ambiguous', hint: `one of ${nine.id}, ${ten.id}, ${damaged.id}` }),
+      expect.objectContaining({ code: 'ambiguous', hint: `specify one of ${nine.id}, ${ten.id}, ${damaged.id}` }),
     );
   });
 
-  test('the error names only some of many candidates', async () => {
+  test('the error lists only the first few of many candidates', async () => {
     const many = memoryStore('local');
     for (let minute = 10; minute < 18; minute += 1) seedBackup([many], { time: `2026-11-22T10:${minute}:00.000Z` });
     const crowded = await readCatalog([many], 'prod', { signal });
     expect(() => findBackup(crowded, '2026')).toThrow(expect.objectContaining({ hint: expect.stringMatching(/ and 3 more$/) as string }));
   });
 
-  test('latest is the newest by time, not by revision, and not a damaged one', () => {
+  test('latest is the newest undamaged backup by time, not by revision', () => {
     expect(findBackup(catalog, 'latest').id).toBe(ten.id);
   });
 
@@ -68,7 +68,7 @@ describe('finding a backup', () => {
     ['2026-11-22t10:00:00,041z', ten.id],
     ['2026-11-22', ten.id],
     ['2027-01-01', ten.id],
-  ])('%s finds the newest backup that began by then', (reference, id) => {
+  ])('%s finds the newest backup that started by then', (reference, id) => {
     expect(findBackup(catalog, reference).id).toBe(id);
   });
 

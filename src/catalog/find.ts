@@ -5,24 +5,23 @@ import { parseKey } from '../format/keys.ts';
 import { command } from '../quote.ts';
 import { isImported, type Backup, type Catalog } from './types.ts';
 
-/** RFC 3339, and what date, git, journalctl and Go print: `2026-11-22 10:00:00.123456789 +0100 CET`. */
+/** Matches RFC 3339 and the formats that date, git, journalctl and Go print: `2026-11-22 10:00:00.123456789 +0100 CET`. */
 const TIME =
   /^(\d{4}-\d{2}-\d{2})(?:[T ](\d{2}:\d{2})(?::(\d{2})([.,]\d{1,9})?)?)?(?: ?(?:(Z|UTC|GMT)|([+-]\d{2})(?::?(\d{2}))?(?: [A-Z]{3,5})?))?$/i;
 
 const DAY_MS = 86_400_000;
 
-/** Number of candidates in an error. */
+/** The maximum number of candidates listed in an error. */
 const SHOWN = 5;
 
 /**
- * The backup that the user means. `reference` can be:
- * - an id, or the beginning of one
- * - `latest`: the newest backup with a verified copy, else the newest with a whole copy. Newest means
- *   by time, because a restored cluster goes back in revision. Imported backups count only if there is
- *   no other.
- * - a time, such as `2026-11-22` or `2026-11-22T10:00`, in UTC unless it names a zone: the same, but
- *   only of backups that began by the end of that day, minute or second. So `10:00` finds the backup
- *   that was scheduled for 10:00.
+ * Resolves a reference to a backup. `reference` can be:
+ * - an ID or an ID prefix.
+ * - `latest`: the newest backup with a verified copy, or else the newest with an intact copy. Newest is by time,
+ *   because a restore takes the cluster back to a lower revision. Imported backups count only if there are no others.
+ * - a time, such as `2026-11-22` or `2026-11-22T10:00`, in UTC unless it includes a time zone: like `latest`, but
+ *   limited to backups that started by the end of that day, minute or second. So `10:00` finds the backup that was
+ *   scheduled for 10:00.
  * @throws WardenError `nothing-found`, `ambiguous`
  */
 export function findBackup(catalog: Catalog, reference: string): Backup {
@@ -44,41 +43,41 @@ export function findBackup(catalog: Catalog, reference: string): Backup {
   if (matches.length === 0) {
     requireSigned(catalog, reference);
     const meant = closest(reference, ['latest']) === undefined ? '' : '; did you mean latest?';
-    throw nothingFound(catalog, `no backup of ${cluster} begins with ${JSON.stringify(reference)}${meant}`);
+    throw nothingFound(catalog, `no backup ID of ${cluster} starts with ${JSON.stringify(reference)}${meant}`);
   }
   const ids = matches.slice(0, SHOWN).map(({ id }) => id);
   const more = matches.length > SHOWN ? ` and ${matches.length - SHOWN} more` : '';
-  throw new WardenError('ambiguous', `${matches.length} backups of ${cluster} begin with ${JSON.stringify(reference)}`, {
-    hint: `one of ${ids.join(', ')}${more}`,
+  throw new WardenError('ambiguous', `${matches.length} backup IDs of ${cluster} start with ${JSON.stringify(reference)}`, {
+    hint: `specify one of ${ids.join(', ')}${more}`,
   });
 }
 
 /**
- * When the data was taken at the latest, in ms since 1970. For a time that means "or earlier", a backup
- * must not hold anything newer.
- * @param nowMs for the newest data, if its time is doubtful
+ * Returns the latest time at which the data can have been captured, in epoch ms. A backup selected by "this time or
+ * earlier" must not contain anything newer.
+ * @param nowMs the upper bound for the newest data, if its time is uncertain
  */
 export function latestMs({ timeMs, doubt, undated }: Pick<Backup, 'timeMs' | 'doubt' | 'undated'>, nowMs = Infinity): number {
   if (undated === true) return Infinity;
   return doubt === undefined ? timeMs : (doubt.beforeMs ?? nowMs);
 }
 
-/** @throws WardenError `not-signed` if the only such backup is one that no trusted key has signed */
+/** @throws WardenError `not-signed` if the only matching backup is not signed by a trusted key */
 function requireSigned(catalog: Catalog, reference: string): void {
   const id = beginsLikeId(reference) ? unsignedBackups(catalog).find((each) => each.startsWith(reference)) : undefined;
   if (id === undefined) return;
-  throw new WardenError('not-signed', `no key in signing.trusted has signed ${id}`, {
-    hint: `if you know that this backup is yours, accept it for one command with --accept-unsigned, or for good with \`${command('etcd-warden', 'sign', id)}\``,
+  throw new WardenError('not-signed', `${id} is not signed by a key in signing.trusted`, {
+    hint: `if you know that this backup is yours, accept it for one command with --accept-unsigned, or permanently with \`${command('etcd-warden', 'sign', id)}\``,
   });
 }
 
-/** Undefined if the key is not that of a manifest. */
+/** Returns undefined if the object key is not a manifest's. */
 export function idOfManifest(key: string): string | undefined {
   const parsed = parseKey(key);
   return parsed?.type === 'manifest' ? parsed.id : undefined;
 }
 
-/** Ids of backups that do not count, because no trusted key has signed them. */
+/** Returns the IDs of backups that are ignored because no trusted key has signed them. */
 export function unsignedBackups({ backups, oddities }: Pick<Catalog, 'backups' | 'oddities'>): string[] {
   const ids = oddities.flatMap(({ kind, key }) => (kind === 'not-signed' ? (idOfManifest(key) ?? []) : []));
   return [...new Set(ids)].filter((id) => !backups.some((backup) => backup.id === id)).sort();
@@ -97,13 +96,13 @@ function newestOf(backups: readonly Backup[], catalog: Catalog, period: string):
 
 export interface Period {
   readonly fromMs: number;
-  /** The moment after it. */
+  /** The exclusive end of the period. */
   readonly untilMs: number;
-  /** False: it was read as UTC. */
+  /** False if the reference had no time zone and was read as UTC. */
   readonly hasZone: boolean;
 }
 
-/** The day, minute, second or millisecond that a reference names. */
+/** Returns the day, minute, second or millisecond that a reference denotes. */
 export function periodOf(reference: string): Period | undefined {
   const parts = TIME.exec(reference.trim());
   if (parts === null) return undefined;
@@ -119,12 +118,12 @@ function nothingFound(catalog: Catalog, sentence: string): WardenError {
   return new WardenError('nothing-found', sentence, { hint: whereToLook(catalog) });
 }
 
-/** What to do when a backup is not in the catalog. */
+/** Returns the hint for a backup that is not in the catalog. */
 export function whereToLook(catalog: Catalog): string {
   const { unreachable } = catalog;
   const unsigned = unsignedBackups(catalog).length;
   const missing = unreachable.map(({ store, error }) => `${store} (${error.message})`).join(', ');
   if (missing !== '') return `these stores cannot be read: ${missing}`;
-  if (unsigned > 0) return `no key in signing.trusted has signed ${unsigned} other backups: \`etcd-warden list\` names them`;
+  if (unsigned > 0) return `${unsigned} other backups are not signed by a key in signing.trusted: \`etcd-warden list\` shows them`;
   return '`etcd-warden list` shows all backups';
 }

@@ -17,7 +17,7 @@ async function bucketOf(changes: readonly Change[]): Promise<Bucket> {
   return (await (await openBolt(file)).bucket('key'))!;
 }
 
-/** The records after a compaction. */
+/** Returns the records that remain after a compaction. */
 function compacted(changes: readonly Change[], at: bigint): Change[] {
   const newest = new Map(changes.filter(({ main }) => main <= at).map((change) => [change.key.toString(), change]));
   return changes.filter((change) => change.main > at || (newest.get(change.key.toString()) === change && !change.tombstone));
@@ -26,7 +26,7 @@ function compacted(changes: readonly Change[], at: bigint): Change[] {
 const historyOf = (seed: number, transactions: number): Change[] => randomHistory(seeded(seed), { keys, transactions });
 const head = (revision: number, compactRevision = 0) => ({ revision: BigInt(revision), compactRevision: BigInt(compactRevision) });
 
-describe('fingerprints of records', () => {
+describe('record fingerprints', () => {
   test('a later snapshot of the same etcd continues the history, compacted or not', async () => {
     const history = historyOf(1, 300);
     const until = (revision: bigint) => history.filter(({ main }) => main <= revision);
@@ -37,7 +37,7 @@ describe('fingerprints of records', () => {
     expect(await compare(compacted(history, 150n), 150)).toBe('same');
   });
 
-  test('another etcd differs, also if both have the same beginning', async () => {
+  test('a different etcd differs, even if both histories start the same', async () => {
     const history = historyOf(1, 300);
     const taken = await takeFingerprints(await bucketOf(history), head(301), { salt, signal });
     expect((await compareFingerprints(taken, await bucketOf(historyOf(2, 400)), head(401), { salt, signal })).kind).toBe('other');
@@ -69,7 +69,7 @@ describe('fingerprints of records', () => {
     expect((await compareFingerprints(taken, behind, head(90), { salt, signal })).kind).toBe('same');
   });
 
-  test('fit into a manifest with the largest revisions, and include the requested record', async () => {
+  test('fit into a manifest even with the largest revisions, and include the requested record', async () => {
     const changes = historyOf(1, 3).map((change) => ({ ...change, main: change.main + 2n ** 62n + 2n ** 40n - 9n }));
     const revision = 2n ** 62n + 2n ** 40n - 5n;
     const taken = await takeFingerprints(await bucketOf(changes), { revision }, { salt, also: [changes[0]!.main], signal });
@@ -77,7 +77,7 @@ describe('fingerprints of records', () => {
     expect(taken[0]).toMatch(new RegExp(`^${changes[0]!.main}\\.0:[0-9a-f]{4}$`));
   });
 
-  test('two manifests of one cluster id can be compared without databases', async () => {
+  test('two manifests with the same cluster ID can be compared without their databases', async () => {
     const history = historyOf(1, 120);
     const manifest = async (revision: number, changes = history, clusterId = 'cdf818194e3a8c32') => {
       const until = changes.filter(({ main }) => main <= BigInt(revision));

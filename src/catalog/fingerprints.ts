@@ -1,11 +1,11 @@
 /**
- * Fingerprints of a few records show later whether another database has the same history. etcd never
- * changes a record, and removes only superseded ones. So databases with different records at one
- * revision have different histories.
+ * Fingerprints of a few records show later whether another database has the same history. etcd never changes a record,
+ * and removes only superseded records. So databases with different records at the same revision have different
+ * histories.
  *
- * A fingerprint has only 16 bits, which cannot confirm a guess about a key or value. All backups of a
- * cluster use the same salt, so that a record has the same fingerprint in all of them. Otherwise many
- * backups would reveal more than one.
+ * A fingerprint has only 16 bits, too few to confirm a guess about a key or value. All backups of a cluster use the
+ * same salt, so that a record has the same fingerprint in all of them. Otherwise many backups would reveal more than a
+ * single backup does.
  */
 import { createHash } from 'node:crypto';
 import type { Bucket } from '../boltdb/bolt.ts';
@@ -16,7 +16,7 @@ import type { Head } from '../mvcc/head.ts';
 import { encodeRevision, isRevision, mainOf, subOf } from '../mvcc/revision.ts';
 
 export type Comparison =
-  /** At least one old record is the same, and none differs. */
+  /** At least one old record matches, and none differs. */
   | { readonly kind: 'same' }
   /** None of the old records is left. */
   | { readonly kind: 'unknown' }
@@ -26,7 +26,10 @@ export function saltOf({ cluster, clusterId }: Pick<Manifest, 'cluster' | 'clust
   return `${cluster} ${clusterId}`;
 }
 
-/** @param records the bucket `key` @param options.also further revisions to include */
+/**
+ * @param records the bbolt bucket `key`
+ * @param options.also additional revisions to include
+ */
 export async function takeFingerprints(
   records: Bucket,
   { revision }: Pick<Head, 'revision'>,
@@ -42,7 +45,7 @@ export async function takeFingerprints(
   return [...taken.values()].slice(0, MAX_FINGERPRINTS);
 }
 
-/** Whether a database continues the history from which the fingerprints were taken. */
+/** Checks whether a database continues the history from which the fingerprints were taken. */
 export async function compareFingerprints(
   fingerprints: readonly string[],
   records: Bucket,
@@ -55,7 +58,7 @@ export async function compareFingerprints(
     if (main > revision) continue;
     const found = await firstFrom(records, { main, sub }, signal);
     const isThere = found !== undefined && mainOf(found.key) === main && subOf(found.key) === sub;
-    // A compaction removes no record above the compact revision.
+    // Compaction never removes a record above the compact revision.
     if (isThere ? digestOf(found, salt) !== digest : main > compactRevision)
       return { kind: 'other', reason: `the records of revision ${main} are not the same` };
     same ||= isThere;
@@ -63,7 +66,7 @@ export async function compareFingerprints(
   return { kind: same ? 'same' : 'unknown' };
 }
 
-/** Of one record. */
+/** Returns the fingerprint of a single record. */
 export function fingerprintOf(record: Pick<Entry, 'key' | 'value'>, salt: string): string {
   return formatFingerprint({ main: mainOf(record.key), sub: subOf(record.key), digest: digestOf(record, salt) });
 }
@@ -77,7 +80,7 @@ export function compareManifests(a: Manifest, b: Manifest): Comparison['kind'] {
   return common.every(({ main, sub, digest }) => digests.get(`${main}.${sub}`) === digest) ? 'same' : 'other';
 }
 
-/** Oldest first, so that an error names the first revision that differs. */
+/** Sorts oldest first, so that an error reports the first revision that differs. */
 function parsed(fingerprints: readonly string[]): Fingerprint[] {
   return fingerprints
     .flatMap((text) => parseFingerprint(text) ?? [])
@@ -85,7 +88,7 @@ function parsed(fingerprints: readonly string[]): Fingerprint[] {
 }
 
 /**
- * Many revisions near the newest one, where two histories part, and few old ones, whose records live
+ * Samples many revisions near the newest, where two histories diverge, and a few old revisions, whose records live
  * longest. Clearing low bits makes successive backups choose mostly the same revisions.
  */
 function sampledRevisions(newest: bigint): bigint[] {

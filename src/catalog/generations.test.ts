@@ -43,7 +43,7 @@ describe('generations', () => {
     expect(generationsOf([], [])).toEqual([]);
   });
 
-  test('a new history follows all others, and a later backup knows what the first one wrote', () => {
+  test('a new history follows all others, and later backups inherit the list from its first manifest', () => {
     const backups = [first, second];
     const generations = generationsOf(backups, []);
     expect(earlierLineages({ backups, generations }, LINEAGE_THREE)).toEqual([LINEAGE_TWO, LINEAGE_ONE]);
@@ -72,12 +72,12 @@ describe('generations', () => {
     expect(detectGeneration({ backups: [imported], generations: only }, seen)).toEqual({ kind: 'first' });
   });
 
-  test('only later ones need an acceptance', () => {
+  test('only later generations need an acceptance', () => {
     expect(accepted([])).toEqual([true, false, false]);
     expect(accepted([sampleAcceptance({ lineage: LINEAGE_TWO })])).toEqual([true, true, false]);
   });
 
-  test('accepting one accepts all before it', () => {
+  test('accepting a generation accepts all earlier ones', () => {
     expect(accepted([sampleAcceptance({ lineage: LINEAGE_THREE })])).toEqual([true, true, true]);
   });
 
@@ -94,20 +94,20 @@ describe('generations', () => {
     expect(accepted([sampleAcceptance(restore)])).toEqual([true, false, false]);
   });
 
-  test('a restore may end a few minutes after the first backup', () => {
+  test('a restore may finish a few minutes after the first backup', () => {
     const late = { kind: 'restore', clusterId: 'b', time: '2026-11-22T02:08:00.000Z' } as const;
     expect(generationsOf([first, second], [sampleAcceptance(late)])[1]!.accepted).toBe(true);
     expect(generationsOf([first, second], [sampleAcceptance({ ...late, time: '2026-11-22T02:11:00.000Z' })])[1]!.accepted).toBe(false);
   });
 
-  test('a restore announces a cluster until a history has begun with its id', () => {
+  test('a restore announces a cluster until a history has started with its ID', () => {
     const record = sampleAcceptance({ kind: 'restore', clusterId: 'b', time: '2026-11-22T01:30:00.000Z' });
     const seen = (backups: readonly Backup[]): unknown => announcedRestore({ backups, acceptances: [record] }, 'b');
     expect(seen([first])).toBe(record);
     expect(seen([first, second])).toBeUndefined();
     expect(announcedRestore({ backups: [first], acceptances: [record] }, 'c')).toBeUndefined();
     expect(announcedRestore({ backups: [first], acceptances: [{ ...record, kind: 'accept' }] }, 'b')).toBeUndefined();
-    // Another restore with the same token.
+    // A second restore uses the same token.
     const again = { ...record, time: '2026-11-22T04:00:00.000Z' };
     expect(announcedRestore({ backups: [first, second], acceptances: [record, again] }, 'b')).toBe(again);
   });
@@ -124,13 +124,13 @@ describe('whether a cluster continues its history', () => {
   const catalog = { backups, generations: generationsOf(backups, []) };
   const clusterId = first.manifest.clusterId;
 
-  test('the first backup begins a history', () => {
+  test('the first backup starts a history', () => {
     expect(detectGeneration({ backups: [], generations: [] }, { clusterId, revision: 1n, raftTerm: 1n, raftIndex: 1n })).toEqual({
       kind: 'first',
     });
   });
 
-  test('with the same id and no lower figure, the newest backup is the parent', () => {
+  test('with the same ID and no lower revision or raft state, the newest backup is the parent', () => {
     expect(detectGeneration(catalog, { clusterId, revision: 60n, raftTerm: 4n, raftIndex: 9n })).toEqual({
       kind: 'same',
       lineage: LINEAGE_ONE,
@@ -138,21 +138,21 @@ describe('whether a cluster continues its history', () => {
     });
   });
 
-  test('another cluster id is a new generation', () => {
+  test('a different cluster ID starts a new generation', () => {
     expect(detectGeneration(catalog, { clusterId: 'b', revision: 70n, raftTerm: 4n, raftIndex: 9n })).toEqual({
       kind: 'new',
       previous: LINEAGE_ONE,
-      reason: `the cluster id is b, the last backups are of ${clusterId}`,
+      reason: `the cluster ID is b, but the last backups are from cluster ${clusterId}`,
     });
   });
 
-  test('a lower revision is a new generation, even if only by one', () => {
-    const reason = `history moved back: the cluster is at revision 59, backup ${backups[1]!.id} at 60`;
+  test('a lower revision starts a new generation, even if it is lower by only one', () => {
+    const reason = `history moved back: the cluster is at revision 59, but backup ${backups[1]!.id} is at 60`;
     expect(detectGeneration(catalog, { clusterId, revision: 59n, raftTerm: 4n, raftIndex: 9n })).toMatchObject({ kind: 'new', reason });
   });
 
-  test('a lower raft term is a new generation, also with a higher revision', () => {
-    const reason = `history moved back: the raft term is 2, at backup ${backups[0]!.id} it was 3`;
+  test('a lower raft term starts a new generation, even with a higher revision', () => {
+    const reason = `history moved back: the raft term is 2, but it was 3 at backup ${backups[0]!.id}`;
     expect(detectGeneration(catalog, { clusterId, revision: 1_000_000_060n, raftTerm: 2n, raftIndex: 9n })).toMatchObject({
       kind: 'new',
       reason,
@@ -179,7 +179,7 @@ describe('whether a cluster continues its history', () => {
     });
   });
 
-  test('the figures of a suspect backup do not count', () => {
+  test('the revision of a suspect backup is ignored', () => {
     const wild = [...backups, backup(3, { revision: '9000000000', suspect: 'damaged' })];
     expect(
       detectGeneration({ backups: wild, generations: generationsOf(wild, []) }, { clusterId, revision: 61n, raftTerm: 4n, raftIndex: 9n })

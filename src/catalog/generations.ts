@@ -1,6 +1,6 @@
 /**
- * A restored or replaced cluster begins a new history under the same name. Each history has a lineage
- * and forms a generation. src/catalog/order.ts puts them in order.
+ * A restored or replaced cluster starts a new history under the same name. Each history has a lineage and forms a
+ * generation. src/catalog/order.ts sorts them.
  */
 import { IMPORTED_LINEAGE } from '../format/ids.ts';
 import { MAX_FOLLOWED } from '../format/manifest.ts';
@@ -8,13 +8,13 @@ import type { Acceptance } from '../format/types.ts';
 import { isCertainlyBefore } from './order.ts';
 import { isImported, type Backup, type Catalog, type Generation } from './types.ts';
 
-/** Clocks differ, and the last member may be restored after the first backup. */
+/** Allows for clock skew, and for the last member being restored after the first backup. */
 const CLOCK_TOLERANCE_MS = 600_000;
 
 /**
- * Imported backups form the first generation, which is always accepted. So is the first of the other
- * ones. A later one needs an `accept`, or the record of the restore that created it. Accepting one also
- * accepts all before it.
+ * Imported backups form the first generation, which is always accepted. So is the cluster's own first generation. A
+ * later generation needs an `accept`, or the record of the restore that created it. Accepting a generation also accepts
+ * all earlier ones.
  * @param backups oldest first
  */
 export function generationsOf(
@@ -45,16 +45,16 @@ function isOrderKnown(
   return later.every(({ manifest }) => isCertainlyBefore(backups, first.manifest.lineage, manifest.lineage));
 }
 
-/** The newest generation of the cluster's own backups. */
+/** Returns the newest generation of the cluster's own backups. */
 export function currentGeneration(generations: readonly Generation[]): Generation | undefined {
   const last = generations.at(-1);
   return last?.lineage === IMPORTED_LINEAGE ? undefined : last;
 }
 
-/** The histories that came before this one, the latest first, as manifests name them. */
+/** Returns the lineages that precede this one, newest first, as manifests record them. */
 export function earlierLineages({ backups, generations }: Pick<Catalog, 'backups' | 'generations'>, lineage: string): string[] {
   const own = backups.filter(({ manifest }) => manifest.lineage === lineage);
-  // All that exists came before a history that begins now. Later, only the first manifests know.
+  // All existing generations precede a history that starts now. Afterwards, only its manifests record which those were.
   const before = own.length > 0 ? [] : generations.map((each) => each.lineage).reverse();
   const named = (own.length > 0 ? own : backups).toReversed().flatMap(({ manifest }) => manifest.follows ?? []);
   return [...new Set([...before, ...named])].filter((each) => each !== lineage && each !== IMPORTED_LINEAGE).slice(0, MAX_FOLLOWED);
@@ -68,7 +68,7 @@ export type DetectedGeneration =
   /** `previous` is the lineage of the last generation. */
   | { readonly kind: 'new'; readonly reason: string; readonly previous: string };
 
-/** The highest figures of all members before the backup, because some members may lag. */
+/** The highest values across all members before the backup, because some members may lag. */
 export interface SeenCluster {
   readonly clusterId: string;
   readonly revision: bigint;
@@ -76,7 +76,10 @@ export interface SeenCluster {
   readonly raftIndex: bigint;
 }
 
-/** Compares figures only. src/catalog/fingerprints.ts later compares the records of the snapshot. */
+/**
+ * Compares only the cluster ID, revision, raft term and raft index. src/catalog/fingerprints.ts later compares the
+ * records in the snapshot.
+ */
 export function detectGeneration(catalog: Pick<Catalog, 'backups' | 'generations'>, seen: SeenCluster): DetectedGeneration {
   const current = currentGeneration(catalog.generations);
   if (current === undefined) return { kind: 'first' };
@@ -87,24 +90,25 @@ export function detectGeneration(catalog: Pick<Catalog, 'backups' | 'generations
 }
 
 function whyNew(seen: SeenCluster, current: Generation, backups: readonly Backup[]): string | undefined {
-  if (seen.clusterId !== current.clusterId) return `the cluster id is ${seen.clusterId}, the last backups are of ${current.clusterId}`;
-  // The figures of a suspect backup may be as damaged as its data.
+  if (seen.clusterId !== current.clusterId)
+    return `the cluster ID is ${seen.clusterId}, but the last backups are from cluster ${current.clusterId}`;
+  // The revision and raft state of a suspect backup may be as damaged as its data.
   for (const { id, manifest } of backups.filter(({ suspect }) => suspect === undefined)) {
     if (seen.revision < BigInt(manifest.revision))
-      return `history moved back: the cluster is at revision ${seen.revision}, backup ${id} at ${manifest.revision}`;
-    // After a restore with the same token and raised revisions, only the raft term is lower.
+      return `history moved back: the cluster is at revision ${seen.revision}, but backup ${id} is at ${manifest.revision}`;
+    // After a restore with the same token and bumped revisions, only the raft term is lower.
     if (seen.raftTerm < BigInt(manifest.raftTerm))
-      return `history moved back: the raft term is ${seen.raftTerm}, at backup ${id} it was ${manifest.raftTerm}`;
+      return `history moved back: the raft term is ${seen.raftTerm}, but it was ${manifest.raftTerm} at backup ${id}`;
     // The raft term of a young cluster is always low, but a restore also resets the raft index.
     if (manifest.history !== undefined && seen.raftIndex < BigInt(manifest.history.raftIndex))
-      return `history moved back: the raft index is ${seen.raftIndex}, at backup ${id} it was ${manifest.history.raftIndex}`;
+      return `history moved back: the raft index is ${seen.raftIndex}, but it was ${manifest.history.raftIndex} at backup ${id}`;
   }
   return undefined;
 }
 
 /**
- * The newest restore that created a cluster with this id. Undefined if a later history with this id has
- * begun, because a further step back then has another cause.
+ * Returns the newest restore that created a cluster with this ID. Returns undefined if a history with this ID has
+ * started since, because a further rollback then has a different cause.
  */
 export function announcedRestore(
   { backups, acceptances }: Pick<Catalog, 'backups' | 'acceptances'>,
@@ -117,8 +121,8 @@ export function announcedRestore(
 }
 
 /**
- * A restore cannot know the new lineage. So it accepts the first later history with its cluster id, and
- * no other one, because another restore can create the same id again.
+ * A restore cannot know the new lineage, so it accepts the first later history with its cluster ID. It accepts only
+ * that history, because another restore can produce the same ID.
  */
 function acceptedLineage(
   { kind, lineage, clusterId, time }: Acceptance,
@@ -131,7 +135,7 @@ function acceptedLineage(
   return begun?.manifest.lineage;
 }
 
-/** The first backup of each lineage, oldest first. */
+/** Returns the first backup of each lineage, oldest first. */
 function firstsOf<T extends Pick<Backup, 'manifest'>>(backups: readonly T[]): T[] {
   return [...Map.groupBy(backups, ({ manifest }) => manifest.lineage).values()].map(([first]) => first!);
 }

@@ -1,8 +1,8 @@
 /**
- * Every removal asks here whether people or other programs have changed something since its listing.
- * A removal first deletes the manifest, then asks, and puts the manifest back if there is an objection.
- * `hold` works the other way round: it writes the hold, then looks for the manifest. So one of the two
- * always sees the other.
+ * Every removal checks here whether an operator or another process has changed something since the store was listed. A
+ * removal deletes the manifest, then checks, and puts the manifest back if there is an objection. `hold` works in the
+ * opposite order: it writes the hold, then checks for the manifest. So at least one of the two always detects the
+ * other.
  */
 import { WardenError } from '../errors.ts';
 import { backupPrefix, checksPrefix, parseKey } from '../format/keys.ts';
@@ -11,31 +11,34 @@ import type { CallOptions, Store } from '../store/types.ts';
 export interface RemovalRequest extends CallOptions {
   readonly cluster: string;
   readonly id: string;
-  /** All open stores of the cluster, because one of them may have a hold that the others lack. */
+  /** All open stores of the cluster, because one store may have a hold that the others lack. */
   readonly stores: readonly Store[];
-  /** The newer backup that makes this one dispensable. Another process may be removing it right now. */
+  /** The newer backup that makes this one redundant. Another process may be removing it concurrently. */
   readonly newer: string | undefined;
 }
 
-/** @returns why the backup must stay on this store. @throws the error of a store that cannot be asked */
+/**
+ * @returns why the backup must stay on this store
+ * @throws the error of a store that cannot be queried
+ */
 export async function objectionTo(store: Store, { cluster, id, stores, newer, signal }: RemovalRequest): Promise<string | undefined> {
   const [held, isThere] = await Promise.all([
     isHeld(stores, cluster, id, signal),
     newer === undefined || isPublished(store, cluster, newer, signal),
   ]);
-  if (held) return 'held since this command began';
+  if (held) return 'held since this command started';
   return isThere ? undefined : `${newer}, which is newer and verified, is no longer on ${store.name}`;
 }
 
 /**
- * A damaged copy may make room for a sound one, also if the backup is held. Reading the sound copy took
- * time, and it may have been removed meanwhile.
+ * A damaged copy may be replaced with an intact copy, even if the backup is held. But reading the intact copy took
+ * time, and it may have been removed in the meantime.
  */
 export async function objectionToReplacing(
   sound: Store,
   { cluster, id, signal }: Pick<RemovalRequest, 'cluster' | 'id' | 'signal'>,
 ): Promise<string | undefined> {
-  return (await isPublished(sound, cluster, id, signal)) ? undefined : `${id} was removed from ${sound.name} meanwhile`;
+  return (await isPublished(sound, cluster, id, signal)) ? undefined : `${id} was removed from ${sound.name} in the meantime`;
 }
 
 export interface HoldFact {
@@ -46,7 +49,7 @@ export interface HoldFact {
   readonly kind: 'hold' | 'release';
 }
 
-/** The holds and releases of a backup on all stores, the newest last. For equal times, the hold counts. */
+/** Lists the holds and releases of a backup on all stores, oldest first. If the times are equal, the hold wins. */
 export async function holdFacts(stores: readonly Store[], cluster: string, id: string, signal: AbortSignal): Promise<HoldFact[]> {
   const listed = stores.map(async (store) => {
     const facts: HoldFact[] = [];
@@ -65,13 +68,13 @@ export async function isHeld(stores: readonly Store[], cluster: string, id: stri
   return (await holdFacts(stores, cluster, id, signal)).at(-1)?.kind === 'hold';
 }
 
-/** Whether the store has a manifest of this backup. */
+/** Whether the store has a manifest for this backup. */
 export async function isPublished(store: Store, cluster: string, id: string, signal: AbortSignal): Promise<boolean> {
   for await (const { key } of store.list(backupPrefix(cluster, id), { signal })) if (parseKey(key)?.type === 'manifest') return true;
   return false;
 }
 
-/** Whether a missing object only shows that the backup was removed while it was read. */
+/** Whether an object is missing only because the backup was removed while it was being read. */
 export async function wasRemoved(
   error: Error,
   store: Store,

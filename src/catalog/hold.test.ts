@@ -26,7 +26,7 @@ test('a hold waits for a removal that puts the manifest back', async () => {
   expect(await holdBackup([store], manifest, '', context)).toMatchObject([{ error: undefined }]);
 });
 
-test('a hold counts although an earlier release came from a machine whose clock is ahead', async () => {
+test('a hold counts even if an earlier release came from a host whose clock is ahead', async () => {
   const store = memoryStore('local');
   const manifest = seedBackup([store]);
   seedCheck([store], { id: manifest.id, kind: 'release', time: '2026-12-24T11:00:00.000Z' });

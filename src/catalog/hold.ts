@@ -1,4 +1,4 @@
-/** Makes retention keep a backup until it is released. */
+/** A hold makes retention keep a backup until the hold is released. */
 import { setTimeout } from 'node:timers/promises';
 import { asError, WardenError } from '../errors.ts';
 import { backupPrefix, parseKey } from '../format/keys.ts';
@@ -10,7 +10,7 @@ import { datedAfter, type FactContext, type FactOutcome, writeCheck } from './fa
 import { isPublished } from './guard.ts';
 import type { Backup } from './types.ts';
 
-/** A removal that finds the new hold puts the manifest back. On a slow store this takes some seconds. */
+/** A removal that finds the new hold puts the manifest back. On a slow store this takes several seconds. */
 const PUT_BACK_MS = 15_000;
 const FIRST_LOOK_MS = 10;
 const LOOK_AGAIN_MS = 500;
@@ -18,9 +18,9 @@ const LOOK_AGAIN_MS = 500;
 type Subject = Pick<Backup, 'cluster' | 'id'> & Partial<Pick<Backup, 'copies' | 'manifest'>>;
 
 /**
- * Succeeds only if a store has the manifest after the hold was written: a removal that has begun before
- * then sees the hold. Other stores that have just lost their copy are named in the result.
- * @throws WardenError `nothing-found` if the backup was removed meanwhile, or the error of the stores
+ * Succeeds only if a store has the manifest after the hold was written, which guarantees that a removal in progress
+ * sees the hold. The result reports other stores that have just lost their copy.
+ * @throws WardenError `nothing-found` if the backup was removed concurrently, or the error of the stores
  */
 export async function holdBackup(
   stores: readonly Store[],
@@ -51,20 +51,20 @@ export async function holdBackup(
   return outcomes.map((outcome) => checked.find(({ store }) => store === outcome.store) ?? outcome);
 }
 
-/** All stores have the same bytes. A hold without them is valid too. */
+/** Reads the manifest from any store, because all stores have the same bytes. A hold is also valid without the manifest. */
 async function packedFrom(stores: readonly Store[], { cluster, id, manifest }: Subject, signal: AbortSignal): Promise<string | undefined> {
   const body = await firstOf(stores, signal, async (store, reading) => {
     const objects = await Array.fromAsync(store.list(backupPrefix(cluster, id), { signal: reading }));
     const found = objects.find(({ key }) => parseKey(key)?.type === 'manifest');
-    if (found === undefined) throw new WardenError('object-missing', `${store.name} has no manifest of ${id}`);
+    if (found === undefined) throw new WardenError('object-missing', `${store.name} has no manifest for ${id}`);
     return store.get(found.key, { signal: reading, maxLength: MANIFEST_READ_BYTES });
   });
   if (!(body instanceof Error)) return packManifest(body);
-  // A removal has just deleted it.
+  // A removal has just deleted the manifest.
   return manifest && packManifest(encodeManifest(manifest));
 }
 
-/** The first result, or an error if there is none. */
+/** Returns the first successful result, or an error if every store fails. */
 async function firstOf<T>(
   stores: readonly Store[],
   signal: AbortSignal,
@@ -75,7 +75,7 @@ async function firstOf<T>(
   return all.find((result) => !(result instanceof Error)) ?? all[0]!;
 }
 
-/** Waits for a manifest that a removal may put back, as long as the data is there. */
+/** Waits for a removal to put the manifest back, as long as the data still exists. */
 async function findManifest(
   store: Store,
   { cluster, id }: Subject,
@@ -86,12 +86,12 @@ async function findManifest(
   while (!(await isPublished(store, cluster, id, signal))) {
     const [left] = await Array.fromAsync(store.list(backupPrefix(cluster, id), { signal }));
     if (left === undefined)
-      throw new WardenError('nothing-found', `${id} was removed from ${store.name} while the hold was written`, {
-        hint: 'hold another one: `etcd-warden list` shows the backups',
+      throw new WardenError('nothing-found', `${id} was removed from ${store.name} while the hold was being written`, {
+        hint: 'hold a different backup: `etcd-warden list` shows all backups',
       });
     if (performance.now() >= endMs)
-      throw new WardenError('nothing-found', `a removal of ${id} from ${store.name} was stopped halfway`, {
-        hint: 'its data stays, because the hold was written. The next sweep of the daemon, or the next `etcd-warden backup`, lists it again',
+      throw new WardenError('nothing-found', `the removal of ${id} from ${store.name} was interrupted`, {
+        hint: 'the data is kept, because the hold was written. The next sweep by the daemon, or the next `etcd-warden backup`, makes the backup visible again',
       });
     await setTimeout(pauseMs, undefined, { signal });
     pauseMs = Math.min(2 * pauseMs, LOOK_AGAIN_MS);

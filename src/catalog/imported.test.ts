@@ -5,7 +5,7 @@ import { IMPORTED_LINEAGE } from '../format/ids.ts';
 import { readCatalog } from './read.ts';
 import type { Backup } from './types.ts';
 
-/** Imports of an earlier release, which trusted the time of the file. */
+/** Simulates imports by an earlier release, which trusted the modification time of the file. */
 async function imported(...files: readonly (readonly [name: string, modified: string, time?: string])[]): Promise<readonly Backup[]> {
   const store = memoryStore('local');
   for (const [index, [name, modified, time = modified]] of files.entries()) {
@@ -15,7 +15,7 @@ async function imported(...files: readonly (readonly [name: string, modified: st
   return (await readCatalog([store], 'prod', { signal: new AbortController().signal })).backups;
 }
 
-test('imports of earlier releases get the time in their names', async () => {
+test('imports by earlier releases get the timestamp in their names', async () => {
   const backups = await imported(
     ['snapshot_2026-11-03_020000Z.db', '2026-11-22T10:00:00.000Z'],
     ['snapshot_2026-11-02_020000Z.db', '2026-11-22T10:00:00.001Z'],
@@ -26,7 +26,7 @@ test('imports of earlier releases get the time in their names', async () => {
   ]);
 });
 
-test('without a time in their names, those with the same file time are undated, by revision', async () => {
+test('imports with the same modification time and no timestamp in their names are undated and sorted by revision', async () => {
   const backups = await imported(
     ['b.db', '2026-11-22T10:00:09.000Z'],
     ['a.db', '2026-11-22T10:00:00.000Z'],
@@ -39,7 +39,7 @@ test('without a time in their names, those with the same file time are undated, 
   ]);
 });
 
-test('a time that the user gave stays', async () => {
+test('a time that the user specified is kept', async () => {
   const [backup] = await imported(['snapshot_2026-11-03.db', '2026-11-22T10:00:00.000Z', '2026-11-01T10:00:00.000Z']);
   expect(new Date(backup!.timeMs).toISOString()).toBe('2026-11-01T10:00:00.000Z');
 });

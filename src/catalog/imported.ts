@@ -1,15 +1,15 @@
 /**
- * When imported snapshots were taken. The time of the file means nothing if a copy has set it: then
- * several files have the same time. Earlier releases knew only two kinds of names and trusted the file, so
- * their imports are judged again.
+ * Determines when imported snapshots were taken. A file's modification time is meaningless if it was set by copying,
+ * which shows as several files with the same time. Earlier releases recognized only two name patterns and otherwise
+ * trusted the modification time, so their imports are re-evaluated.
  */
 import { timeNamed } from './snapshot-names.ts';
 import type { Backup } from './types.ts';
 
-/** Copies of large files end minutes after each other. */
+/** Copies of large files finish minutes apart. */
 const COPY_MS = 10 * 60_000;
 
-/** @param times last changes of files without a time in their names */
+/** @param times the modification times of files that have no timestamp in their names */
 export function isCopyTime(timeMs: number, times: readonly number[]): boolean {
   return times.filter((other) => Math.abs(other - timeMs) <= COPY_MS).length > 1;
 }
@@ -17,12 +17,12 @@ export function isCopyTime(timeMs: number, times: readonly number[]): boolean {
 /** Corrects `timeMs`, and marks backups whose time is unknown. */
 export function withImportTimes<T extends Pick<Backup, 'manifest' | 'timeMs' | 'undated'>>(backups: readonly T[]): T[] {
   const named = new Map<T, Date | undefined>();
-  /** Times of the files whose names have none. */
+  /** The modification times of files that have no timestamp in their names. */
   const ofFiles: number[] = [];
   for (const backup of backups) {
     const { imported, time } = backup.manifest;
     if (imported?.undated === true) ofFiles.push(Date.parse(imported.modified));
-    // A time that differs from the file's came from a name, or from `--time`.
+    // A time that differs from the modification time came from the file name, or from `--time`.
     else if (imported?.modified === time) {
       const name = timeNamed(imported.name, new Date(imported.modified));
       named.set(backup, name);

@@ -7,7 +7,7 @@ import { clusterToRead } from './load.ts';
 
 const { signal } = new AbortController();
 
-test('a folder that cannot be found is named as the cause when there are no backups', async () => {
+test('a missing directory is reported as the cause when there are no backups', async () => {
   const config = { file: undefined, clusters: {} } as Config;
   const ask = (location: string): Promise<string> =>
     clusterToRead(config, undefined, [{ ...memoryStore('local'), kind: 'local', location }], signal);

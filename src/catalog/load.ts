@@ -11,9 +11,9 @@ import { WardenError } from '../errors.ts';
 import type { Store } from '../store/types.ts';
 
 /**
- * The cluster that the user named, or the only one in the configuration or in the stores.
- * @param named value of `--cluster`
- * @throws WardenError `usage` when there are several, `nothing-found` when there is none
+ * Returns the cluster that the user specified, or else the only cluster in the configuration or in the stores.
+ * @param named the value of `--cluster`
+ * @throws WardenError `usage` if there are several clusters, `nothing-found` if there is none
  */
 export async function clusterToRead(
   config: Config,
@@ -31,7 +31,7 @@ export async function clusterToRead(
   return only;
 }
 
-/** A folder that does not exist is no error of the store: the first backup makes it. */
+/** A missing directory is not a store error, because the first backup creates it. */
 function noBackups(stores: readonly Store[]): WardenError {
   const places = stores.map(({ location }) => location).join(', ');
   const missing = stores.flatMap(({ kind, location }) => (kind === 'local' && !existsSync(location) ? [location] : []));
@@ -39,7 +39,7 @@ function noBackups(stores: readonly Store[]): WardenError {
     return new WardenError('nothing-found', `there are no backups in ${places}: ${missing.join(' and ')} cannot be found`, {
       hint: 'check --from, and whether the disk is mounted',
     });
-  return new WardenError('nothing-found', `there are no backups in ${places}`, { hint: 'check --from, and the prefix of the address' });
+  return new WardenError('nothing-found', `there are no backups in ${places}`, { hint: 'check --from, including the prefix in the URL' });
 }
 
 async function clustersIn(stores: readonly Store[], signal: AbortSignal): Promise<readonly string[]> {
@@ -48,15 +48,15 @@ async function clustersIn(stores: readonly Store[], signal: AbortSignal): Promis
   return found.clusters;
 }
 
-/** For `patienceMs`, when a person or a backup waits for the catalog. */
+/** The value of `patienceMs` for when an operator or a backup is waiting for the catalog. */
 export const PATIENCE_MS = 15_000;
 
 export interface OwnOptions extends Omit<ReadOptions, 'signal' | 'trust'> {
-  /** Ids of backups, or their beginnings, that need no signature. */
+  /** IDs or ID prefixes of backups that need no signature. */
   readonly except?: readonly string[] | undefined;
 }
 
-/** All commands and jobs list backups with this function: it leaves out those that no trusted key has signed. */
+/** All commands and jobs list backups with this function, which omits backups that no trusted key has signed. */
 export async function ownCatalog(
   stores: readonly Store[],
   cluster: string,
@@ -66,7 +66,10 @@ export async function ownCatalog(
   return readCatalog(stores, cluster, { ...options, signal, trust: trustOf(settingsOf(config, cluster), except) });
 }
 
-/** As {@link ownCatalog}. @throws the error of the first store when no store could be listed */
+/**
+ * Like {@link ownCatalog}, but requires at least one store.
+ * @throws the error of the first store if no store could be listed
+ */
 export async function loadCatalog(
   stores: readonly Store[],
   cluster: string,
@@ -82,7 +85,7 @@ function requireOne(stores: readonly Store[], { unreachable }: Pick<Catalog, 'un
   if (unreachable.length > 0 && unreachable.length === stores.length) throw unreachable[0]!.error;
 }
 
-/** For jobs that run again and again. */
+/** Creates the cache for recurring jobs. */
 export function catalogCache(config: Pick<Config, 'stateDir'>): CatalogCache {
   return fileCache(join(config.stateDir, 'cache'));
 }

@@ -17,7 +17,7 @@ async function judged(...backups: Parameters<typeof seedBackup>[1][]) {
   return { suspect, difference, verified: copies[0]!.verified };
 }
 
-test('a backup with the data of most members is good, although an earlier version called it suspect', async () => {
+test('a backup with the data of the majority is good, even if an earlier version marked it as suspect', async () => {
   expect(await judged({ member: member('m2'), proof, disagreement, suspect: DOUBT })).toEqual({
     suspect: undefined,
     difference: { remark: 'm1 had other data; this backup has the data of most members (m2, m3)', wrong: [{ name: 'm1' }] },
@@ -25,14 +25,14 @@ test('a backup with the data of most members is good, although an earlier versio
   });
 });
 
-test('a backup of the member that differs stays suspect, and so does one for another reason', async () => {
+test('a backup of the diverging member stays suspect, as does a backup that is suspect for another reason', async () => {
   const alone = { member: member('m1'), proof: { ...proof, members: ['m1'] }, disagreement: { ...disagreement, members: ['m2', 'm3'] } };
   expect(await judged({ ...alone, suspect: DOUBT })).toMatchObject({ suspect: DOUBT, verified: false });
   const damaged = 'the snapshot is damaged: page 7';
   expect(await judged({ member: member('m2'), proof, disagreement, suspect: damaged })).toMatchObject({ suspect: damaged });
 });
 
-test('of five members, two are no majority: other backups name the rest', async () => {
+test('two of five members are not a majority when other backups name the remaining members', async () => {
   const others = { member: member('m4'), proof: { ...proof, members: ['m5'] } };
   const doubted = { member: member('m2'), proof, disagreement, suspect: DOUBT };
   expect(await judged(doubted, others)).toMatchObject({ suspect: DOUBT });
@@ -45,7 +45,7 @@ test('a load balancer may have sent the data of any member', async () => {
   expect(await judged({ member: member('m2'), proof, disagreement, suspect: DOUBT, warnings })).toMatchObject({ suspect: DOUBT });
 });
 
-test('a later check that called a backup suspect is judged by the same rule', async () => {
+test('a later check that marked a backup as suspect is evaluated by the same rule', async () => {
   const store = memoryStore('local');
   const { id } = seedBackup([store], { member: member('m2'), unproved: { code: 'unreachable', reason: 'no answer' } });
   seedCheck([store], { id, kind: 'verify', level: 'proved', outcome: 'ok', store: 'local', proof });

@@ -1,15 +1,15 @@
 /**
- * Judges backups that were taken while members had different data. One with the data of most voters is good.
- * Earlier versions marked such backups as suspect, in the manifest or in a later check. These objects stay as
- * they are: the same rule counts when they are read.
+ * Evaluates backups that were taken while members had different data. A backup with the data of a majority of the
+ * voters is good. Earlier versions marked such backups as suspect, in the manifest or in a later check. Those objects
+ * are not rewritten: the same rule is applied when they are read.
  */
 import { hasLoadBalancerWarning, parseLegacyDisagreement } from '../format/released-texts.ts';
 import type { Manifest, Proof } from '../format/types.ts';
 
 export interface Difference {
-  /** For people who restore the backup. */
+  /** A note for the operator who restores the backup. */
   readonly remark: string;
-  /** Members with other data than most voters. */
+  /** The members whose data differs from the majority's. */
   readonly wrong: NonNullable<NonNullable<Manifest['disagreement']>['wrong']>;
 }
 
@@ -21,16 +21,16 @@ export function memberLabel({ id, name }: NonNullable<Manifest['member']>): stri
   return name || id;
 }
 
-/** The members that the backups of each lineage name. Earlier versions did not record the number of voters. */
+/** Returns the members named by the backups of each lineage. Older manifests do not record the number of voters. */
 export function namedMembers(manifests: readonly Manifest[]): ReadonlyMap<string, ReadonlySet<string>> {
   const lineages = Map.groupBy(manifests, ({ lineage }) => lineage);
   return new Map(Array.from(lineages, ([lineage, own]) => [lineage, new Set(own.flatMap((one) => [...holdersOf(one), ...othersOf(one)]))]));
 }
 
 /**
- * @param suspect from the manifest, or from a later check
- * @param proof of the same backup, which may be a later one too
- * @param voters those that backups name
+ * @param suspect the reason from the manifest, or from a later check
+ * @param proof the proof of the same backup, which may also come from a later check
+ * @param voters the number of members that the backups name
  */
 export function judgeDifference(
   manifest: Manifest,
@@ -46,13 +46,13 @@ export function judgeDifference(
   return { suspect: undefined, difference: { remark: differenceRemark(others, holders), wrong } };
 }
 
-/** The file is the source's own data, unless a load balancer chose the source. */
+/** Returns the members that have the snapshot's data. These include the source member, unless a load balancer chose the source. */
 function holdersOf({ member, proof, warnings }: Manifest, later: Proof | undefined = proof): string[] {
   const isBalanced = hasLoadBalancerWarning({ warnings });
   return [...new Set([...(member === undefined || isBalanced ? [] : [memberLabel(member)]), ...(later?.members ?? [])])];
 }
 
-/** A check has only the text. */
+/** Returns the members with different data. A check records them only in the text of its reason. */
 function othersOf({ disagreement }: Manifest, suspect = ''): readonly string[] {
   return disagreement?.members ?? parseLegacyDisagreement(suspect) ?? [];
 }

@@ -25,7 +25,7 @@ test('a backup that a wrong clock dated an hour ahead is not the latest', async 
   );
   expect(revisions(catalog)).toEqual(['35', '37', '39']);
   expect(findBackup(catalog, 'latest').manifest.revision).toBe('39');
-  // The corrected time also counts for retention.
+  // Retention also uses the corrected time.
   expect(catalog.backups.map(({ asOfMs }) => new Date(asOfMs).toISOString())).toEqual([
     '2026-11-22T10:09:59.999Z',
     '2026-11-22T10:10:00.000Z',
@@ -65,7 +65,7 @@ test('revisions before and after a seam are not compared', async () => {
   expect(revisions(catalog)).toEqual(['100', '90']);
 });
 
-test('one backup with a clock that is a week behind changes the age of no other', async () => {
+test('one backup from a clock that is a week behind does not change the age of the others', async () => {
   const days = ['17', '18', '19', '20', '21'].map((day, index) => ({ time: `2026-11-${day}T10:00:00.000Z`, revision: String(10 + index) }));
   const { backups } = await catalogOf(...days, { time: '2026-11-15T10:00:00.000Z', revision: '20' });
   expect(backups.map(({ manifest }) => manifest.revision)).toEqual(['10', '11', '12', '13', '14', '20']);
@@ -73,7 +73,7 @@ test('one backup with a clock that is a week behind changes the age of no other'
   expect(backups.at(-1)!.doubt).toEqual({ afterMs: Date.parse('2026-11-21T10:00:00.000Z'), beforeMs: undefined });
 });
 
-test('the raft index shows the order of backups between which clients wrote nothing', async () => {
+test('the raft index orders backups between which clients wrote nothing', async () => {
   const history = (raftIndex: string) => ({ revision: '7', history: { relation: 'same', raftIndex, records: [] } }) as const;
   const { backups } = await catalogOf(
     { time: '2026-11-20T10:00:00.000Z', ...history('100') },
@@ -83,7 +83,7 @@ test('the raft index shows the order of backups between which clients wrote noth
   expect(backups.at(-1)!.manifest.history!.raftIndex).toBe('300');
 });
 
-test('a restored cluster is newer than the old one, even if its clock is behind, because its manifests say so', async () => {
+test('a restored cluster is newer than the old cluster if its manifests record that, even if its clock is behind', async () => {
   const restored = { revision: '3', lineage: LINEAGE_TWO, clusterId: 'b' };
   const old = { time: '2026-11-20T10:00:00.000Z', revision: '900' };
   const known = await catalogOf(old, { time: '2026-11-10T10:00:00.000Z', ...restored, follows: [LINEAGE_ONE] });
@@ -95,7 +95,7 @@ test('a restored cluster is newer than the old one, even if its clock is behind,
   ]);
 });
 
-test('without that, the order of histories is unknown if one of their times is doubtful', async () => {
+test('without that record, the order of histories is unknown if one of their timestamps is uncertain', async () => {
   const { generations } = await catalogOf(
     { time: '2026-11-20T10:00:00.000Z', revision: '900' },
     { time: '2026-11-19T10:00:00.000Z', revision: '901' },
@@ -104,7 +104,7 @@ test('without that, the order of histories is unknown if one of their times is d
   expect(generations.map(({ orderUnknown }) => orderUnknown)).toEqual([true, undefined]);
 });
 
-test('a time means backups that were certainly taken by then', async () => {
+test('a time selects only backups that were definitely taken by then', async () => {
   const catalog = await catalogOf(
     { time: '2026-11-20T10:00:00.000Z', revision: '10' },
     { time: '2026-11-21T10:00:00.000Z', revision: '11' },
@@ -115,7 +115,7 @@ test('a time means backups that were certainly taken by then', async () => {
   expect(chooseBackup(catalog, { at: '2026-11-23' }, new Date('2026-11-23T10:00:00.000Z')).backup.manifest.revision).toBe('13');
 });
 
-test('a backup with a date in the future can be deleted after two backups with a right clock', async () => {
+test('a future-dated backup can be deleted after two backups with a correct clock', async () => {
   const dates = ['2026-11-22T09:00', '2026-11-22T10:00', '2036-01-01T00:00', '2026-11-22T11:00', '2026-11-22T12:00'];
   const taken = dates.map((date, index) => ({ time: `${date}:00.000Z`, revision: String(10 + index) }));
   const guardsAt = async (count: number): Promise<readonly string[]> => {

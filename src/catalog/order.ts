@@ -1,14 +1,17 @@
 /**
- * Sorts backups by the age of their data. Clocks can be wrong, but inside one history the revision never
- * goes back, so a lower revision means older data. Where times contradict that, src/catalog/doubts.ts
- * finds out which of them to doubt.
+ * Sorts backups by the age of their data. Clocks can be wrong, but within one history the revision never decreases, so
+ * a lower revision means older data. Where timestamps contradict that order, src/catalog/doubts.ts determines which of
+ * them are uncertain.
  */
 import { bounded } from './doubts.ts';
 import { isImported, type Backup } from './types.ts';
 
 type Listed = Omit<Backup, 'asOfMs' | 'doubt'>;
 
-/** Adds `asOfMs` and `doubt`, and sorts by `asOfMs`. Undated ones come first, by revision. @param backups in order of their ids */
+/**
+ * Adds `asOfMs` and `doubt`, and sorts by `asOfMs`. Undated backups come first, sorted by revision.
+ * @param backups sorted by ID
+ */
 export function inOrder<T extends Listed>(backups: readonly T[]): (T & Pick<Backup, 'asOfMs' | 'doubt'>)[] {
   const known = new Map(
     sequencesOf(backups)
@@ -27,11 +30,11 @@ export function inOrder<T extends Listed>(backups: readonly T[]): (T & Pick<Back
 }
 
 /**
- * The cluster's own backups, in rows from the oldest to the newest data. A row has several histories if a
- * manifest tells that one followed the other.
+ * Arranges the cluster's own backups in sequences from the oldest to the newest data. A sequence spans several
+ * histories if a manifest records that one followed the other.
  */
 function sequencesOf<T extends Listed>(backups: readonly T[]): T[][] {
-  // The revision of a suspect backup may be damaged, and imported ones can come from any history.
+  // The revision of a suspect backup may be damaged, and imported backups can come from any history.
   const reliable = backups.filter((backup) => !isImported(backup) && backup.suspect === undefined);
   const histories = new Map(
     Array.from(
@@ -51,20 +54,20 @@ function sequencesOf<T extends Listed>(backups: readonly T[]): T[][] {
 }
 
 /**
- * A manifest names the histories before its own. Where this is missing, the first backup whose time fits
- * to its own history decides.
+ * A manifest lists the histories that precede its own. Where that list is missing, the first backup whose timestamp is
+ * consistent with its own history decides.
  */
 function lineagesInOrder<T extends Listed>(histories: ReadonlyMap<string, readonly T[]>): string[] {
   const left = new Map(
     Array.from(histories, ([lineage, own]) => {
       const trusted = bounded(own, ({ timeMs }) => timeMs).find(({ doubt }) => doubt === undefined)?.item;
-      return [lineage, { beganMs: (trusted ?? own[0]!).timeMs, earlier: earlierOf(own) }] as const;
+      return [lineage, { startedMs: (trusted ?? own[0]!).timeMs, earlier: earlierOf(own) }] as const;
     }),
   );
   const order: string[] = [];
   while (left.size > 0) {
-    const candidates = [...left].toSorted(([, a], [, b]) => a.beganMs - b.beganMs);
-    // Damaged manifests could name each other. Then the time decides.
+    const candidates = [...left].toSorted(([, a], [, b]) => a.startedMs - b.startedMs);
+    // Damaged manifests could form a cycle. In that case the time decides.
     const [next] = candidates.find(([, { earlier }]) => ![...left.keys()].some((lineage) => earlier.has(lineage))) ?? candidates[0]!;
     order.push(next);
     left.delete(next);
@@ -77,9 +80,9 @@ function earlierOf(backups: readonly Pick<Backup, 'manifest'>[]): ReadonlySet<st
 }
 
 /**
- * Whether one history certainly ended before the other one began: a manifest says so, or times that no
- * other backup contradicts.
- * @param backups in order
+ * Whether one history definitely ended before the other started, according to a manifest or to timestamps that no other
+ * backup contradicts.
+ * @param backups sorted by the age of their data
  */
 export function isCertainlyBefore(
   backups: readonly Pick<Backup, 'manifest' | 'timeMs' | 'doubt'>[],
@@ -92,7 +95,7 @@ export function isCertainlyBefore(
   return Math.max(...before!.map(({ timeMs }) => timeMs)) <= Math.min(...after!.map(({ timeMs }) => timeMs));
 }
 
-/** Of one lineage. The raft index also grows while clients write nothing. */
+/** Sorts the backups of one lineage by their data. The raft index increases even while clients write nothing. */
 function byContent<T extends Listed>(backups: readonly T[]): T[] {
   const stretches = stretchesOf(backups);
   return backups
@@ -113,8 +116,9 @@ function compare(a: bigint, b: bigint): number {
 }
 
 /**
- * Numbers the parts of a lineage that certainly have one history: a seam begins a new part, and every
- * backup belongs to the part of its parent. @param backups in order of their ids
+ * Numbers the parts of a lineage that definitely share one history: a seam starts a new part, and every other backup
+ * belongs to the part of its parent.
+ * @param backups sorted by ID
  */
 function stretchesOf(backups: readonly Listed[]): ReadonlyMap<string, number> {
   const numbers = new Map<string, number>();
@@ -124,9 +128,9 @@ function stretchesOf(backups: readonly Listed[]): ReadonlyMap<string, number> {
     const { id, manifest } = backups[index]!;
     const known = numbers.get(id);
     if (known !== undefined) return known;
-    // Damaged manifests could be the parents of each other.
+    // Damaged manifests could form a cycle of parents.
     numbers.set(id, 0);
-    // Without its parent, which retention may have removed, only the time is left.
+    // If retention has removed the parent, only the time is left to go by.
     const before = places.get(manifest.parent ?? '') ?? index - 1;
     const number = (before < 0 ? 0 : numberAt(before)) + Number(manifest.history?.relation === 'unknown');
     numbers.set(id, number);

@@ -1,4 +1,4 @@
-/** Puts the manifest of a held backup back if a removal was killed after it had deleted the manifest. */
+/** Puts back the manifest of a held backup if a removal was killed after deleting the manifest. */
 import { WardenError } from '../errors.ts';
 import { decodeCheck, FACT_MAX_BYTES } from '../format/facts.ts';
 import { dataKey, manifestKey } from '../format/keys.ts';
@@ -7,8 +7,8 @@ import type { Store } from '../store/types.ts';
 import { holdFacts, isPublished, type RemovalRequest } from './guard.ts';
 
 /**
- * A removal that has read the holds just before a new one deletes the data within this time. After it,
- * remaining data stays.
+ * A removal that read the holds just before a new hold was written deletes the data within this time. Data that remains
+ * after that is safe.
  */
 const REMOVAL_MS = 10 * 60_000;
 
@@ -16,7 +16,7 @@ const REMOVAL_MS = 10 * 60_000;
 export async function putBackHeld(store: Store, { cluster, id, stores, signal }: RemovalRequest, now: Date): Promise<boolean> {
   const facts = await holdFacts(stores, cluster, id, signal);
   if (facts.at(-1)?.kind !== 'hold' || (await isPublished(store, cluster, id, signal))) return false;
-  // A time in the future is that of a wrong clock, not of a removal that is going on.
+  // A time in the future comes from a wrong clock, not from a removal in progress.
   const isOver = (modified: Date): boolean => Math.abs(now.getTime() - modified.getTime()) > REMOVAL_MS;
   for (const fact of facts.filter(({ kind, modified }) => kind === 'hold' && isOver(modified)).reverse()) {
     try {
@@ -29,7 +29,7 @@ export async function putBackHeld(store: Store, { cluster, id, stores, signal }:
       return true;
     } catch (error) {
       signal.throwIfAborted();
-      // The hold may be damaged, or was written by hand. Another one may do.
+      // The hold may be damaged or manually written. Another hold may be usable.
       if (!(error instanceof WardenError)) throw error;
     }
   }

@@ -49,14 +49,14 @@ describe('the catalog', () => {
     ]);
   });
 
-  test('backups come oldest first, also when a restored cluster went back in revision', async () => {
+  test('backups are sorted oldest first, even when a restored cluster went back in revision', async () => {
     const store = memoryStore('local');
     seedBackup([store], { time: AT_ELEVEN, revision: '3', lineage: LINEAGE_TWO });
     seedBackup([store], { time: AT_TEN, revision: '900' });
     expect((await read(store)).backups.map(({ manifest }) => manifest.revision)).toEqual(['900', '3']);
   });
 
-  test('a backup that one of its stores lacks is partial', async () => {
+  test('a backup that is missing from one of its stores is partial', async () => {
     const [local, s3] = [memoryStore('local'), memoryStore('s3')];
     seedBackup([local], { stores: ['local', 's3'] });
     const backup = await readOne(local, s3);
@@ -64,7 +64,7 @@ describe('the catalog', () => {
     expect(backup.copies[1]).toEqual({ store: 's3', manifest: 'missing', data: 'missing', check: undefined, soundMs: {}, verified: false });
   });
 
-  test('a store that cannot be listed is named, and no backup there counts as complete', async () => {
+  test('a store that cannot be listed is reported, and its backups do not count as complete', async () => {
     const [local, s3] = [memoryStore('local'), memoryStore('s3')];
     seedBackup([local, s3]);
     s3.fail('list', new Error('connection refused'));
@@ -74,7 +74,7 @@ describe('the catalog', () => {
     expect(catalog.backups[0]!.copies.map(({ store }) => store)).toEqual(['local']);
   });
 
-  test('a store that does not answer in time is named', async () => {
+  test('a store that does not respond in time is reported', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     seedBackup([a]);
     let given: AbortSignal | undefined;
@@ -93,7 +93,7 @@ describe('the catalog', () => {
     expect(given?.aborted).toBe(true);
   });
 
-  test('a slow store gets more time, but not a silent one', async () => {
+  test('a slow store gets more time, but an unresponsive store does not', async () => {
     const [quick, large] = [memoryStore('quick'), memoryStore('large')];
     for (const store of [quick, large])
       for (const day of ['20', '21', '22', '23']) seedBackup([store], { time: `2026-11-${day}T10:00:00.000Z` });
@@ -110,13 +110,13 @@ describe('the catalog', () => {
     expect(await unreachable()).toEqual(['large']);
   });
 
-  test('a store that was not asked is named and does not make a backup partial', async () => {
+  test('a store that was not queried is reported and does not make a backup partial', async () => {
     const [local, s3] = [memoryStore('local'), memoryStore('s3')];
     seedBackup([local, s3]);
     expect(await readOne(local)).toMatchObject({ state: 'complete', unasked: ['s3'] });
   });
 
-  test('a copy on another store than intended counts too', async () => {
+  test('a copy on a store that the manifest does not list also counts', async () => {
     const [local, other] = [memoryStore('local'), memoryStore('other')];
     const manifest = seedBackup([local]);
     for (const [key, object] of local.objects) other.objects.set(key, object);
@@ -129,13 +129,13 @@ describe('the catalog', () => {
     expect(await readOne(other)).toMatchObject({ state: 'complete', unasked: ['local'] });
   });
 
-  test('a suspect backup is whole but not verified', async () => {
+  test('a suspect backup is complete but not verified', async () => {
     const store = memoryStore('local');
     seedBackup([store], { suspect: 'alarm CORRUPT on m2' });
     expect(await readOne(store)).toMatchObject({ suspect: 'alarm CORRUPT on m2', state: 'complete', copies: [{ verified: false }] });
   });
 
-  test('a later suspicion makes a backup suspect', async () => {
+  test('a later suspect check makes a backup suspect', async () => {
     const store = memoryStore('local');
     const { id } = seedBackup([store]);
     seedCheck([store], { id, kind: 'suspect', reason: 'all members differ from it' });
@@ -151,7 +151,7 @@ describe('the catalog', () => {
     expect(store.calls).toHaveLength(31);
   });
 
-  test('an abort ends the reading', async () => {
+  test('an abort stops the read', async () => {
     const store = memoryStore('local');
     seedBackup([store]);
     await expect(readCatalog([store], 'prod', { signal: AbortSignal.abort(new Error('stop')) })).rejects.toThrow('stop');
@@ -174,7 +174,7 @@ describe('the catalog', () => {
 });
 
 describe('checks', () => {
-  test('a copy whose newest check failed is not verified, on that store alone', async () => {
+  test('a copy whose newest check failed is unverified only on that store', async () => {
     const [local, s3] = [memoryStore('local'), memoryStore('s3')];
     const { id } = seedBackup([local, s3]);
     seedCheck([s3], { id, kind: 'verify', store: 's3', outcome: 'failed', reason: 'SHA-256 differs' });
@@ -183,7 +183,7 @@ describe('checks', () => {
     expect(backup.copies).toMatchObject([{ verified: true }, { verified: false, check: { reason: 'SHA-256 differs' } }]);
   });
 
-  test('a backup of which every copy failed is damaged', async () => {
+  test('a backup is damaged if every copy failed its check', async () => {
     const store = memoryStore('local');
     const { id } = seedBackup([store]);
     seedCheck([store], { id, kind: 'verify', outcome: 'failed' });
@@ -191,9 +191,9 @@ describe('checks', () => {
   });
 
   test.each([
-    ['a later success as deep clears a failure', 'content', 'content', true],
+    ['a later success at the same level clears a failure', 'content', 'content', true],
     ['a later success at a deeper level clears a failure', 'stored', 'content', true],
-    ['a later success that looked less deep does not clear a failure', 'content', 'stored', false],
+    ['a later success at a lower level does not clear a failure', 'content', 'stored', false],
   ] as const)('%s', async (_, failed, ok, verified) => {
     const store = memoryStore('local');
     const { id } = seedBackup([store]);
@@ -211,14 +211,14 @@ describe('checks', () => {
     expect((await readOne(store)).copies[0]).toMatchObject({ verified: true, check: { outcome: 'ok' } });
   });
 
-  test('of two checks of the same millisecond the failure counts', async () => {
+  test('of two checks in the same millisecond, the failure wins', async () => {
     const store = memoryStore('local');
     const { id } = seedBackup([store]);
     for (const outcome of ['ok', 'failed', 'ok'] as const) seedCheck([store], { id, kind: 'verify', outcome });
     expect((await readOne(store)).copies[0]).toMatchObject({ verified: false, check: { outcome: 'failed' } });
   });
 
-  test('the newest hold or release counts, on any store', async () => {
+  test('the newest hold or release on any store wins', async () => {
     const [local, s3] = [memoryStore('local'), memoryStore('s3')];
     const { id } = seedBackup([local, s3]);
     seedCheck([local], { id, kind: 'hold', reason: 'before upgrade', time: AT_TEN });
@@ -229,7 +229,7 @@ describe('checks', () => {
     expect((await readOne(local, s3)).held).toBe('no reason given');
   });
 
-  test('an unreadable check counts as hold, failure or suspicion', async () => {
+  test('an unreadable check counts as a hold, failure or suspicion', async () => {
     for (const kind of ['hold', 'verify', 'suspect'] as const) {
       const store = memoryStore('local');
       const { id } = seedBackup([store]);
@@ -272,7 +272,7 @@ describe('unexpected objects', () => {
     expect(catalog.oddities).toMatchObject([{ store: 'c', key: keyOfData(manifest), kind: 'data-without-manifest' }]);
   });
 
-  test('a manifest that was copied from another cluster does not count', async () => {
+  test('a manifest that was copied from a different cluster is ignored', async () => {
     const store = memoryStore('local');
     const manifest = sampleManifest({ cluster: 'other' });
     const key = keyOfManifest({ ...manifest, cluster: 'prod' });
@@ -280,7 +280,7 @@ describe('unexpected objects', () => {
     expect(await read(store)).toMatchObject({ backups: [], oddities: [{ key, kind: 'manifest-of-another-cluster' }] });
   });
 
-  test('a manifest under the name of another backup does not count', async () => {
+  test('a manifest under the object key of a different backup is ignored', async () => {
     const store = memoryStore('local');
     const older = seedBackup([store], { time: AT_TEN });
     const newer = seedBackup([store], { time: AT_ELEVEN });
@@ -290,7 +290,7 @@ describe('unexpected objects', () => {
     expect(catalog.oddities).toMatchObject([{ key: keyOfManifest(newer), kind: 'unreadable-manifest' }]);
   });
 
-  test('a damaged or newer manifest is reported, and its data has a manifest', async () => {
+  test('a damaged or newer manifest is reported, and its data does not count as orphaned', async () => {
     const store = memoryStore('local');
     const manifest = seedBackup([store]);
     const body = encodeManifest(manifest);
@@ -303,7 +303,7 @@ describe('unexpected objects', () => {
     expect(await read(store)).toMatchObject({ backups: [], oddities: [{ kind: 'unreadable-manifest' }] });
   });
 
-  test('another store replaces an unreadable manifest', async () => {
+  test('a manifest from another store substitutes for an unreadable one', async () => {
     const [local, s3] = [memoryStore('local'), memoryStore('s3')];
     const manifest = seedBackup([local, s3]);
     setBody(local, keyOfManifest(manifest), 'x');
@@ -331,7 +331,7 @@ describe('unexpected objects', () => {
     expect((await readOne(...stores)).copies.map((copy) => copy.files)).toEqual([undefined, undefined]);
   });
 
-  test('a release that does not know stored files drops them from the manifest of a copy, which is no difference', async () => {
+  test('manifests do not differ just because an older release dropped `files` from a copy', async () => {
     const [local, s3] = [memoryStore('local'), memoryStore('s3')];
     const files = { host: 'm1', paths: ['/etc/x'], count: 1, plainBytes: 1, bytes: 3, sha256: 'd'.repeat(64), crc32: '0123abcd' };
     const manifest = seedBackup([local, s3], { files });
@@ -341,7 +341,7 @@ describe('unexpected objects', () => {
     expect(catalog.oddities).toEqual([]);
   });
 
-  test('the same is true for the earlier histories and for imports without a date', async () => {
+  test('manifests do not differ just because an older release dropped `follows` or `undated` from a copy', async () => {
     const [local, s3] = [memoryStore('local'), memoryStore('s3')];
     const imported = { name: 'a.db', sha256: 'e'.repeat(64), modified: AT_TEN, members: 1 };
     const manifest = seedBackup([local, s3], { follows: [LINEAGE_TWO], imported: { ...imported, undated: true } });
@@ -360,7 +360,7 @@ describe('unexpected objects', () => {
     expect(catalog.oddities).toMatchObject([{ store: 's3', kind: 'manifests-differ' }]);
   });
 
-  test('two manifests of one backup on one store make it unreadable there', async () => {
+  test('two manifests for one backup on the same store make it unreadable there', async () => {
     const [local, s3] = [memoryStore('local'), memoryStore('s3')];
     const manifest = seedBackup([local, s3]);
     const forged = { ...manifest, revision: '42' };
@@ -386,15 +386,15 @@ describe('unexpected objects', () => {
   });
 
   test.each<[string, Partial<Manifest>, Partial<Check> | undefined, boolean]>([
-    ['proved as it was taken', { proof: PROOF }, undefined, true],
-    ['opened as it was taken, although no member could be asked', { keyCount: 3, unproved: NO_ROOT }, undefined, true],
-    ['opened as it was taken, and failed since', { keyCount: 3 }, { level: 'stored', outcome: 'failed' }, false],
+    ['proved when it was taken', { proof: PROOF }, undefined, true],
+    ['opened when it was taken, although no member could be queried', { keyCount: 3, unproved: NO_ROOT }, undefined, true],
+    ['opened when it was taken, but failed a later check', { keyCount: 3 }, { level: 'stored', outcome: 'failed' }, false],
     ['never opened', {}, undefined, false],
-    ['never opened, only compared as it lies there', {}, { level: 'stored', outcome: 'ok' }, false],
+    ['never opened, and checked only at level stored', {}, { level: 'stored', outcome: 'ok' }, false],
     ['opened later', {}, { level: 'content', outcome: 'ok' }, true],
     ['proved later', {}, { level: 'proved', outcome: 'ok', proof: PROOF }, true],
-    ['opened later, without a result', {}, { level: 'content', outcome: 'inconclusive' }, false],
-  ])('a backup %s is verified or not', async (_how, fields, check, verified) => {
+    ['opened later, with an inconclusive result', {}, { level: 'content', outcome: 'inconclusive' }, false],
+  ])('whether a backup counts as verified: %s', async (_how, fields, check, verified) => {
     const store = memoryStore('local');
     const manifest = seedBackup([store], { keyCount: undefined, ...fields });
     if (check !== undefined) seedCheck([store], { id: manifest.id, kind: 'verify', ...check });
@@ -440,7 +440,7 @@ describe('unexpected objects', () => {
     expect(catalog.oddities).toMatchObject([{ key, kind: 'unreadable-check' }]);
   });
 
-  test('the same acceptance on several stores is one', async () => {
+  test('the same acceptance on several stores counts once', async () => {
     const [local, s3] = [memoryStore('local'), memoryStore('s3')];
     seedBackup([local, s3]);
     seedAcceptance([local, s3]);
@@ -449,7 +449,7 @@ describe('unexpected objects', () => {
   });
 });
 
-describe('the input for retention', () => {
+describe('the retention input', () => {
   test('contains the readable backups of one store, and holds as pins', async () => {
     const [local, s3] = [memoryStore('local'), memoryStore('s3')];
     const both = seedBackup([local, s3], { time: AT_TEN });

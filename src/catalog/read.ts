@@ -1,4 +1,4 @@
-/** Finds out which backups exist, where they are, and which of them are verified. */
+/** Determines which backups exist, where they are stored, and which of them are verified. */
 import { formatDurationShort } from '../config/units.ts';
 import { WardenError } from '../errors.ts';
 import { askStores } from '../store/patience.ts';
@@ -12,19 +12,22 @@ import type { Catalog, Trust } from './types.ts';
 export interface ReadOptions {
   readonly signal: AbortSignal;
   readonly cache?: CatalogCache | undefined;
-  /** Default: signatures are not checked. Use `ownCatalog` of load.ts, which follows the configuration. */
+  /** By default, signatures are not checked. Use `readTrustedCatalog` in load.ts, which follows the configuration. */
   readonly trust?: Trust | undefined;
   /**
-   * How long to wait for the other stores once one has answered, ms. A number counts from the last answer, so a large store
-   * that still answers gets more time. A function gets the catalog so far. Slower stores are in `unreachable` with the code
-   * `store-slow`. Default: wait for every store.
+   * How long to wait for the other stores after the first store has been read. A number counts from the last response,
+   * so a large store that keeps responding gets more time. A function receives the partial catalog. Slower stores are
+   * reported in `unreachable` with the code `store-slow`. The default is to wait for every store.
    */
   readonly patienceMs?: number | ((soFar: Catalog) => number) | undefined;
-  /** The objects of the cluster, for stores that were listed a moment ago. */
+  /** The objects of the cluster, for stores that were just listed. */
   readonly listed?: ReadonlyMap<Store, readonly ObjectInfo[]> | undefined;
 }
 
-/** A store that cannot be listed is named in `unreachable`. @throws only when the signal aborts */
+/**
+ * A store that cannot be listed is reported in `unreachable`.
+ * @throws only when the signal aborts
+ */
 export async function readCatalog(
   stores: readonly Store[],
   cluster: string,
@@ -72,7 +75,11 @@ export async function readCatalog(
 function tooSlow(store: Store, tookMs: number): WardenError {
   const trouble = store.trouble?.();
   const why = trouble === undefined ? '' : `: ${trouble}`;
-  return new WardenError('store-slow', `${store.name} was not listed within ${formatDurationShort(tookMs)}, but another store was${why}`, {
-    hint: 'this run continues without that store; find out why it is slow',
-  });
+  return new WardenError(
+    'store-slow',
+    `${store.name} could not be listed within ${formatDurationShort(tookMs)}, although another store could${why}`,
+    {
+      hint: 'this run continues without that store; investigate why it is slow',
+    },
+  );
 }

@@ -28,7 +28,7 @@ describe('removing a backup from a store', () => {
     expect((await readCatalog([store], 'prod', { signal })).backups.map(({ id }) => id)).toEqual([neighbour.id]);
   });
 
-  test('after a failure in the middle, the backup is no longer listed', async () => {
+  test('after a failure partway through, the backup is no longer listed', async () => {
     const store = memoryStore('local');
     const manifest = seedBackup([store]);
     store.fail('delete', new Error('503'), '.db.zst');
@@ -39,7 +39,7 @@ describe('removing a backup from a store', () => {
     expect(await remove(store, manifest)).toEqual({ outcome: 'absent', removed: [], kept: [] });
   });
 
-  test('a locked backup stays whole, and the date of the lock is known', async () => {
+  test('a locked backup stays intact, and the expiry of the lock is reported', async () => {
     const store = memoryStore('local');
     const manifest = seedBackup([store]);
     const until = new Date('2027-01-01T00:00:00.000Z');
@@ -52,7 +52,7 @@ describe('removing a backup from a store', () => {
     expect((await readCatalog([store], 'prod', { signal })).backups[0]!.state).toBe('complete');
   });
 
-  test('a backup stays whole if only its data is locked', async () => {
+  test('a backup stays intact if only its data is locked', async () => {
     const store = memoryStore('local');
     const manifest = seedBackup([store]);
     seedCheck([store], { id: manifest.id, kind: 'verify' });
@@ -66,7 +66,7 @@ describe('removing a backup from a store', () => {
     expect(new Set(store.objects.keys())).toEqual(new Set(objects.keys()));
   });
 
-  test.each(['a', 'b'])('a hold that store %s gets during the removal saves the backup', async (holder) => {
+  test.each(['a', 'b'])('a hold written to store %s during the removal saves the backup', async (holder) => {
     const stores = [memoryStore('a'), memoryStore('b')];
     const manifest = seedBackup(stores);
     const objects = new Map(stores[0]!.objects);
@@ -80,11 +80,11 @@ describe('removing a backup from a store', () => {
         );
       return result;
     };
-    expect(await remove(stores[0]!, manifest, { stores })).toMatchObject({ outcome: 'spared', reason: 'held since this command began' });
+    expect(await remove(stores[0]!, manifest, { stores })).toMatchObject({ outcome: 'spared', reason: 'held since this command started' });
     for (const [key, { body }] of objects) expect(stores[0]!.objects.get(key)?.body).toEqual(body);
   });
 
-  test('two processes that each rely on the backup of the other remove at most one', async () => {
+  test("two processes that each rely on the other's backup remove at most one", async () => {
     const store = memoryStore('local');
     const [one, other] = [
       seedBackup([store], { time: '2026-11-22T10:00:00.000Z' }),
@@ -95,7 +95,7 @@ describe('removing a backup from a store', () => {
     expect((await readCatalog([store], 'prod', { signal })).backups.filter(({ state }) => state === 'complete').length).toBeGreaterThan(0);
   });
 
-  test('a removal that is stopped before it has read the holds leaves the backup as it was', async () => {
+  test('a removal that is aborted before it has read the holds leaves the backup unchanged', async () => {
     const store = memoryStore('local');
     const manifest = seedBackup([store]);
     const stop = new AbortController();

@@ -1,4 +1,4 @@
-/** Removes one backup from one store. src/retention decides whether the backup may go. */
+/** Removes one backup from one store. src/retention decides whether the backup may be removed. */
 import { crashPoint } from '../crash-points.ts';
 import { asError, WardenError } from '../errors.ts';
 import { FACT_MAX_BYTES } from '../format/facts.ts';
@@ -9,30 +9,30 @@ import { objectionTo, objectionToReplacing, type RemovalRequest } from './guard.
 
 export interface KeptObject {
   readonly key: string;
-  /** When the store will allow the removal, if it says so. */
+  /** When the store will allow the removal, if it reports that. */
   readonly until: Date | undefined;
   readonly reason: string;
 }
 
 export interface Removal {
   /**
-   * `kept`: the store refused, and the backup is unchanged. `spared`: it must stay, for a reason that
-   * the caller's listing does not have. `absent`: there was no manifest.
+   * `kept`: the store rejected the deletion, and the backup is unchanged. `spared`: the backup must stay, for a reason
+   * that the caller's listing did not show. `absent`: there was no manifest.
    */
   readonly outcome: 'removed' | 'kept' | 'spared' | 'absent';
   readonly removed: readonly string[];
-  /** The manifest or the data of a kept backup, or smaller objects that the store keeps. A later sweep tries these again. */
+  /** The manifest or data of a kept backup, or smaller objects that the store keeps. A later sweep retries them. */
   readonly kept: readonly KeptObject[];
-  /** Why it was spared. */
+  /** Why the backup was spared. */
   readonly reason?: string;
 }
 
-/** Also when the caller is stopped, what was deleted must come back. */
+/** Deleted objects must be put back even if the caller is aborted, so this has its own timeout. */
 const PUT_BACK_MS = 30_000;
 
 /**
- * The manifest goes first, so that a crash leaves only data, which the sweep removes. Otherwise it
- * could leave a listed backup without data. Checks go last, so that a hold lasts as long as its backup.
+ * Deletes the manifest first, so that a crash leaves only data, which the sweep removes. Otherwise a crash could leave
+ * a listed backup without data. Deletes checks last, so that a hold lasts as long as its backup.
  */
 export async function removeBackup(store: Store, request: RemovalRequest): Promise<Removal> {
   const { cluster, id, signal } = request;
@@ -45,7 +45,7 @@ export async function removeBackup(store: Store, request: RemovalRequest): Promi
     else if (type === 'data') data.push(key);
     else if (type === 'index' || type === 'files') rest.push(key);
   }
-  // Most objections are older than this, and then the manifest need not disappear even for a moment.
+  // Most objections already exist at this point, and then the manifest need not disappear even briefly.
   const known = await objectionTo(store, request);
   if (known !== undefined) return { outcome: 'spared', removed: [], kept: [], reason: known };
   const bodies = new Map<string, Buffer>();
@@ -64,7 +64,7 @@ export async function removeBackup(store: Store, request: RemovalRequest): Promi
   }
   crashPoint('mid-prune');
   const second = await deleteAll(store, data, signal);
-  // A person may have locked only the data.
+  // An operator may have locked only the data.
   if (second.kept.length > 0 && manifests.length > 0) {
     await putBack(store, bodies, MANIFEST_LOST);
     return { outcome: 'kept', removed: [], kept: second.kept };
@@ -78,8 +78,9 @@ export async function removeBackup(store: Store, request: RemovalRequest): Promi
   };
 }
 
-const MANIFEST_LOST = 'its data is still there. If the backup is held, a later sweep puts the manifest back';
-const CHECK_LOST = 'the copy is damaged, although `etcd-warden list` no longer shows it: run `etcd-warden verify` for this backup';
+const MANIFEST_LOST = 'the backup data still exists. If the backup is held, a later sweep puts the manifest back';
+const CHECK_LOST =
+  'the copy is damaged, although `etcd-warden list` no longer reports the damage: run `etcd-warden verify` for this backup';
 
 async function putBack(store: Store, bodies: ReadonlyMap<string, Buffer>, hint: string): Promise<void> {
   const signal = AbortSignal.timeout(PUT_BACK_MS);
@@ -87,9 +88,9 @@ async function putBack(store: Store, bodies: ReadonlyMap<string, Buffer>, hint: 
     try {
       await store.put(key, body, { signal });
     } catch (cause) {
-      // It was not deleted, or a sweep was faster.
+      // The object was not deleted, or a sweep has already put it back.
       if (cause instanceof WardenError && cause.code === 'object-exists') continue;
-      throw new WardenError('failed', `${key} was deleted, and ${store.name} did not take it back: ${asError(cause).message}`, {
+      throw new WardenError('failed', `${key} was deleted and could not be written back to ${store.name}: ${asError(cause).message}`, {
         hint,
         cause,
       });
@@ -98,11 +99,11 @@ async function putBack(store: Store, bodies: ReadonlyMap<string, Buffer>, hint: 
 }
 
 /**
- * Removes damaged data and the results of its checks. Manifest and holds stay, because another copy follows. The checks go
- * first: a store that locks objects for some time releases the older data before them. If the data stays, they come back,
- * because without them it would count as sound.
- * @param sound the store that has the other copy
- * @returns what the store keeps; then the data is unchanged
+ * Removes damaged data and the results of its checks. The manifest and holds stay, because a replacement copy follows.
+ * The checks are deleted first: a store with time-based object locks unlocks the data, which is older, before the
+ * checks. If the data cannot be deleted, the checks are put back, because without them the data would count as intact.
+ * @param sound the store that has the intact copy
+ * @returns the objects that the store keeps; if there are any, the data is unchanged
  */
 export async function removeDamaged(
   store: Store,
@@ -131,7 +132,7 @@ export async function removeDamaged(
   }
 }
 
-/** Deletes in this order. */
+/** Deletes the objects in the given order. */
 export async function deleteAll(store: Store, keys: readonly string[], signal: AbortSignal): Promise<Pick<Removal, 'removed' | 'kept'>> {
   const removed: string[] = [];
   const kept: KeptObject[] = [];

@@ -1,10 +1,9 @@
 import type { Backup, Catalog } from './types.ts';
 
 /**
- * The input of the retention policy for one store, without policy and time. Only backups with a
- * readable manifest are ever pruned. Callers must prune nothing while `catalog.unreachable` has
- * entries.
- * @param needed backups that recorded changes need, with the reason
+ * Builds the retention input for one store, without the policy and the time. Only backups with a readable manifest are
+ * ever pruned. Callers must not prune while `catalog.unreachable` has entries.
+ * @param needed the backups that the change log depends on, with the reason
  */
 export function retentionView(catalog: Catalog, store: string, needed: readonly { readonly id: string; readonly reason: string }[] = []) {
   const backups = catalog.backups.flatMap((backup) => {
@@ -16,7 +15,7 @@ export function retentionView(catalog: Catalog, store: string, needed: readonly 
   return { backups, pins: [...held, ...needed], generations: catalog.generations, seams };
 }
 
-/** One copy, as src/retention sees it. */
+/** Converts one copy to the form that src/retention uses. */
 export function retentionBackup({ id, asOfMs, doubt, undated = false, manifest, suspect }: Backup, verified: boolean) {
   return { id, timeMs: asOfMs, lineage: manifest.lineage, verified, suspect: suspect !== undefined, doubt, undated };
 }

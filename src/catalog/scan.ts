@@ -1,7 +1,4 @@
-/**
- * Lists one cluster on one store, and reads its small objects. The content of an object must agree with
- * its name.
- */
+/** Lists one cluster on one store, and reads its small objects. The content of an object must match its key. */
 import { asError, WardenError } from '../errors.ts';
 import { ACCEPTANCE_MAX_BYTES, decodeAcceptance, decodeCheck, FACT_MAX_BYTES } from '../format/facts.ts';
 import { clusterPrefix, manifestKey, parseKey, type ParsedKey } from '../format/keys.ts';
@@ -11,7 +8,7 @@ import type { ObjectInfo, Store } from '../store/types.ts';
 import type { CachedObject, CachedObjects } from './cache.ts';
 import type { Oddity } from './types.ts';
 
-/** Simultaneous reads: enough to hide the 50 ms of an S3 request, and few enough for a disk. */
+/** This is enough to hide the 50 ms latency of an S3 request, and low enough for a disk. */
 const READS = 8;
 
 export interface FoundManifest {
@@ -27,23 +24,23 @@ export interface FoundCheck {
   readonly id: string;
   readonly kind: Check['kind'];
   readonly timeMs: number;
-  /** Undefined when unreadable. The catalog then assumes the worst that the name allows. */
+  /** Undefined if the check is unreadable. The catalog then assumes the worst case that the object key allows. */
   readonly check: Check | undefined;
 }
 
 export interface StoreScan {
   readonly store: string;
-  /** By id. */
+  /** Manifests by backup ID. */
   readonly manifests: ReadonlyMap<string, FoundManifest>;
   /** Data objects by key. */
   readonly data: ReadonlyMap<string, ObjectInfo>;
   readonly indexes: readonly ObjectInfo[];
-  /** Objects with the files of a machine, by key. */
+  /** Archives of host files, by object key. */
   readonly files: ReadonlyMap<string, ObjectInfo>;
   readonly checks: readonly FoundCheck[];
   readonly acceptances: readonly Acceptance[];
   readonly oddities: readonly Oddity[];
-  /** For the next scan. */
+  /** The objects to cache for the next scan. */
   readonly cacheable: CachedObjects;
 }
 
@@ -55,13 +52,13 @@ interface Listed<T extends ParsedKey['type']> {
 export interface ScanOptions {
   readonly cached: CachedObjects;
   readonly signal: AbortSignal;
-  /** Called after every answer of the store. */
+  /** Called after every response from the store. */
   readonly onAnswer?: () => void;
-  /** The objects of the cluster, if they are known already. */
+  /** The objects of the cluster, if they have already been listed. */
   readonly listed?: readonly ObjectInfo[] | undefined;
 }
 
-/** @throws the error of the store when it cannot be listed */
+/** @throws the store's error if the store cannot be listed */
 export async function scanStore(
   store: Store,
   cluster: string,
@@ -80,7 +77,7 @@ export async function scanStore(
   for await (const info of listed ?? store.list(clusterPrefix(cluster), { signal })) {
     onAnswer();
     const parsed = parseKey(info.key);
-    if (parsed === undefined) report(info, 'foreign', 'etcd-warden does not use this name, and leaves the object alone');
+    if (parsed === undefined) report(info, 'foreign', 'etcd-warden does not use this object name and ignores the object');
     else if (parsed.type === 'data') data.set(info.key, info);
     else if (parsed.type === 'index') indexes.push(info);
     else if (parsed.type === 'files') files.set(info.key, info);
@@ -99,8 +96,8 @@ export async function scanStore(
     const earlier = manifests.get(parsed.id)?.info;
     if (earlier === undefined) manifests.set(parsed.id, { info, ...found });
     else {
-      // Only the revisions in the names differ. A person or program added one of the two, and either may be wrong.
-      report(info, 'unreadable-manifest', `${earlier.key} is a manifest of the same backup`);
+      // The object keys differ only in the revision. An operator or a tool added one of the two, and either may be wrong.
+      report(info, 'unreadable-manifest', `${earlier.key} is another manifest for the same backup`);
       manifests.set(parsed.id, { info: earlier, status: 'unreadable', manifest: undefined });
     }
   }
@@ -126,7 +123,7 @@ type ReadAll = <T, L extends { readonly info: ObjectInfo }>(
   decode: (body: Buffer, key: string) => T,
 ) => Promise<(L & { readonly result: T | Error })[]>;
 
-/** The function reads from the cache if possible, and leaves out objects that were deleted meanwhile. */
+/** Creates a function that reads from the cache where possible, and omits objects that were deleted after the listing. */
 function reader(
   store: Store,
   cached: CachedObjects,
@@ -148,7 +145,7 @@ function reader(
       }
     }
     try {
-      if (size > maxLength) throw new WardenError('manifest-invalid', `${key} has ${size} bytes, at most ${maxLength} are allowed`);
+      if (size > maxLength) throw new WardenError('manifest-invalid', `${key} has ${size} bytes, but at most ${maxLength} are allowed`);
       const body = await store.get(key, { signal, maxLength });
       onAnswer();
       const value = decode(body, key);
@@ -178,17 +175,17 @@ function judged(
   const unreadable = { status: 'unreadable', manifest: undefined } as const;
   if (result instanceof Error) return { ...unreadable, oddity: { kind: 'unreadable-manifest', detail: result.message } };
   if (result.kind === 'newer-schema') {
-    const detail = `a newer etcd-warden wrote this manifest in schema ${result.schema}; update etcd-warden to read it`;
+    const detail = `a newer etcd-warden wrote this manifest with schema ${result.schema}; upgrade etcd-warden to read it`;
     return { status: 'newer-schema', manifest: undefined, oddity: { kind: 'newer-schema', detail } };
   }
   const { manifest } = result;
   const expected = manifestKey(manifest.cluster, manifest.id, manifest.revision);
   if (expected === key) return { status: 'present', manifest };
   const kind = manifest.cluster === cluster ? 'unreadable-manifest' : 'manifest-of-another-cluster';
-  return { ...unreadable, oddity: { kind, detail: `contains the manifest of ${expected}: it was copied or renamed` } };
+  return { ...unreadable, oddity: { kind, detail: `contains the manifest for ${expected}: the object was copied or renamed` } };
 }
 
-/** Works on at most `limit` items at a time. After an error no further item is started. */
+/** Processes at most `limit` items at a time. No further item is started after an error. */
 export async function inParallel<T, R>(
   items: readonly T[],
   limit: number,

@@ -39,7 +39,7 @@ describe('a seam', () => {
   });
 });
 
-describe('two first backups at the same time', () => {
+describe('two concurrent first backups', () => {
   const two = async (...records: readonly string[]): Promise<Catalog> => {
     const store = memoryStore('local');
     seedBackup([store], { time: '2026-11-22T09:00:00.000Z', history: history('first', '8.0:aaaa', '7.0:bbbb') });

@@ -1,7 +1,7 @@
 /**
- * A *seam* is a backup that may have another history than earlier ones of its lineage, because none of
- * their old records was left to compare. Retention keeps the newest verified backup before a seam until
- * a person accepts the seam.
+ * A *seam* is a backup whose history may differ from that of earlier backups in its lineage, because none of their
+ * records was left to compare. Retention keeps the newest verified backup before a seam until an operator accepts the
+ * seam.
  */
 import type { Acceptance } from '../format/types.ts';
 import { compareManifests } from './fingerprints.ts';
@@ -29,8 +29,8 @@ export function seamsOf(
 }
 
 /**
- * Two first backups at the same time do not see each other, and each begins a lineage. If their records
- * show the same history, this maps the later lineage to the earlier one.
+ * Two concurrent first backups are unaware of each other, so each starts a lineage. If their records show the same
+ * history, this function maps the later lineage to the earlier one.
  */
 export function sameLineages(backups: readonly Pick<Backup, 'manifest'>[]): ReadonlyMap<string, string> {
   const names = new Map<string, string>();

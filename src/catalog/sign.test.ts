@@ -13,11 +13,11 @@ const { signal } = new AbortController();
 const facts = { tool: 'x', now: new Date('2026-11-23T10:00:00.000Z'), random: seededBytes(1), signal, signer: ours };
 const trust = { keys: new Set([ours.publicKey]), except: [] };
 
-test('signs manifests with their checks, and repeats what was accepted', async () => {
+test('signs manifests with their checks, and signs earlier acceptances', async () => {
   const stores = [memoryStore('a'), memoryStore('b')];
   const first = seedBackup(stores, { time: '2026-11-01T10:00:00.000Z' });
   const second = seedBackup(stores, { time: '2026-11-02T10:00:00.000Z', lineage: LINEAGE_TWO, clusterId: 'ab' });
-  // More checks than one fact can name: the newest count.
+  // There are more checks than one fact can list, so the newest are signed.
   for (let day = 1; day <= MAX_OBJECTS + 5; day += 1)
     seedCheck(stores, { id: first.id, kind: 'verify', level: 'content', time: new Date(Date.UTC(2026, 10, 1, day)).toISOString() });
   await writeAcceptance(stores, 'prod', { kind: 'accept', lineage: LINEAGE_TWO, clusterId: 'ab' }, { ...facts, signer: undefined });
@@ -37,7 +37,7 @@ test('signs manifests with their checks, and repeats what was accepted', async (
   expect((await findUnsigned(stores, 'prod', ours, trust, signal)).backups).toEqual([]);
 });
 
-test('a new key takes over what the old one has signed besides manifests', async () => {
+test('a new key also signs the objects other than manifests that the old key had signed', async () => {
   const store = memoryStore('a');
   const backup = seedBackup([store]);
   const index = 'e'.repeat(64);
@@ -47,7 +47,7 @@ test('a new key takes over what the old one has signed besides manifests', async
   expect((await readCatalog([store], 'prod', { signal, trust })).signedObjects).toContain(index);
 });
 
-test('tells which backups another trusted key has signed, and leaves out those with two manifests', async () => {
+test('reports which backups another trusted key has signed, and omits backups with conflicting manifests', async () => {
   const [a, b] = [memoryStore('a'), memoryStore('b')];
   const old = seedBackup([a, b], { time: '2026-11-01T10:00:00.000Z' });
   for (const { objects } of [a, b]) objects.set(keyOfManifest(old), { body: encodeManifest(old, theirs), modified: new Date() });

@@ -1,4 +1,4 @@
-/** Signs backups that were stored without a signature, or with another key. */
+/** Signs backups that were stored without a signature, or were signed with a different key. */
 import { WardenError } from '../errors.ts';
 import { FACT_MAX_BYTES, MAX_OBJECTS } from '../format/facts.ts';
 import { checksPrefix, parseKey } from '../format/keys.ts';
@@ -14,23 +14,23 @@ export interface Unsigned {
   /** The cluster has no backup at all. */
   readonly isEmpty: boolean;
   readonly backups: readonly UnsignedBackup[];
-  /** The newest generation that a person or a restore had accepted, without a signature that counts. */
+  /** The newest generation that an operator or a restore accepted without a valid signature. */
   readonly accepted: Generation | undefined;
   readonly released: readonly Generation[];
 }
 
 export interface UnsignedBackup {
   readonly backup: Backup;
-  /** Another trusted key has signed it. */
+  /** Another trusted key has signed the backup. */
   readonly trusted: boolean;
-  /** SHA-256 of its manifest and checks. Undefined: the stores have different manifests, and one may be forged. */
+  /** The SHA-256 digests of the manifest and checks. Undefined if the stores have different manifests, one of which may be forged. */
   readonly objects: readonly string[] | undefined;
 }
 
 /**
- * What this key has not signed.
+ * Finds everything that this signing key has not signed.
  * @param trust undefined if signatures are not checked yet
- * @throws the error of a store: another one alone could have a forged manifest
+ * @throws the error of any store, because the remaining stores could have a forged manifest
  */
 export async function findUnsigned(
   stores: readonly Store[],
@@ -78,8 +78,8 @@ export async function signBackup(
 }
 
 /**
- * Older releases take the result for a verification without an outcome, and ignore it.
- * @param objects SHA-256 of stored objects
+ * Older releases read the stored check as an inconclusive verification, and ignore it.
+ * @param objects the SHA-256 digests of stored objects
  */
 export async function signObjects(
   stores: readonly Store[],
@@ -91,7 +91,7 @@ export async function signObjects(
   return writeCheck(stores, cluster, { kind: 'verify', id, store, level: 'stored', outcome: 'inconclusive', objects }, context);
 }
 
-/** Repeats what was accepted and released before, with a signature. */
+/** Rewrites earlier acceptances and releases with a signature. */
 export async function signGenerations(
   stores: readonly Store[],
   cluster: string,
@@ -108,7 +108,10 @@ export async function signGenerations(
     await writeAcceptance(stores, cluster, { kind: 'release', lineage, clusterId, reason }, context);
 }
 
-/** A copy must count on a store of its own, too. Signatures in the manifest itself need no copy. */
+/**
+ * Copies detached signatures, so that a copy is also trusted when its store is read alone. Signatures inside the
+ * manifest need no copying.
+ */
 export async function copySignatures(
   from: Store,
   to: Store,

@@ -1,4 +1,4 @@
-/** What the configuration says about signatures, for everything that writes to or reads from stores. */
+/** Resolves the signing settings for all code that writes to or reads from stores. */
 import { randomBytes } from 'node:crypto';
 import { parsePrivateKey } from '../config/signing-keys.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
@@ -11,7 +11,7 @@ import { toolName } from '../version.ts';
 import type { FactContext } from './facts.ts';
 import type { Trust } from './types.ts';
 
-/** Without a configuration file, flags and variables apply to a cluster of any name. */
+/** Without a configuration file, flags and environment variables apply to a cluster of any name. */
 export function settingsOf(
   { clusters, watched, file }: Pick<Config, 'clusters' | 'watched' | 'file'>,
   cluster: string,
@@ -21,8 +21,8 @@ export function settingsOf(
 }
 
 /**
- * Undefined if no key is configured.
- * @throws WardenError `config-invalid` when it cannot be read
+ * Returns undefined if no signing key is configured.
+ * @throws WardenError `config-invalid` if the key cannot be read
  */
 export function signerOf(settings: Pick<ClusterConfig, 'signing'> | undefined): Signer | undefined {
   const key = settings?.signing.key;
@@ -30,26 +30,26 @@ export function signerOf(settings: Pick<ClusterConfig, 'signing'> | undefined): 
 }
 
 /**
- * Undefined if signatures are not checked.
- * @param except ids of backups, or their beginnings: the user accepts them without a signature. Other texts are ignored
+ * Returns undefined if signatures are not checked.
+ * @param except IDs or ID prefixes of backups that the user accepts without a signature. Other strings are ignored.
  */
 export function trustOf(settings: Pick<ClusterConfig, 'signing'> | undefined, except: readonly string[] = []): Trust | undefined {
   const keys = settings?.signing.trusted ?? [];
   return keys.length === 0 ? undefined : { keys: new Set(keys), except: except.filter(beginsLikeId) };
 }
 
-/** As {@link signerOf}, for objects that are useful without a signature too. */
+/** Like {@link signerOf}, but for objects that are also useful without a signature. */
 export function signerIfReadable(settings: Pick<ClusterConfig, 'signing'> | undefined, logger: Logger): Signer | undefined {
   try {
     return signerOf(settings);
   } catch (error) {
     if (!(error instanceof WardenError)) throw error;
-    logger.warn({ err: error }, 'this is stored without a signature, because the key cannot be read');
+    logger.warn({ err: error }, 'storing the object unsigned, because the signing key cannot be read');
     return undefined;
   }
 }
 
-/** The signature of a fact may be missing: then it counts only as far as it makes a backup less trusted. */
+/** A fact may end up unsigned. It then counts only if it makes a backup less trusted. */
 export function factContext({ config, now, signal, logger }: Omit<JobContext, 'progress'>, cluster: string): FactContext {
   const signer = signerIfReadable(settingsOf(config, cluster), logger);
   return { tool: toolName, now: now(), random: randomBytes, signal, signer };

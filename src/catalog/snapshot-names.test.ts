@@ -7,12 +7,12 @@ function named(name: string, modified = copied): string | undefined {
   return timeNamed(name, modified)?.toISOString();
 }
 
-/** In the time zone of this machine. */
+/** Returns the time in this host's time zone. */
 function local(year: number, month: number, day: number, hour = 12, minute = 0, second = 0): string {
   return new Date(year, month - 1, day, hour, minute, second).toISOString();
 }
 
-describe('names of snapshots', () => {
+describe('timestamps in snapshot names', () => {
   test.each([
     ['OpenShift', 'snapshot_2026-06-25_190035.db', local(2026, 6, 25, 19, 0, 35)],
     ['Bitnami', 'db-2026-06-25_19-05', local(2026, 6, 25, 19, 5)],
@@ -41,7 +41,7 @@ describe('names of snapshots', () => {
     ['date +%d%b%Y', 'etcd-25Jun2026.db', local(2026, 6, 25)],
     ['date', 'etcd-Thu Jun 25 19:00:35 UTC 2026.db', '2026-06-25T19:00:35.000Z'],
     ['a colon that a copy replaced', 'etcd-2026-06-25T19\u{f03a}00\u{f03a}35Z', '2026-06-25T19:00:35.000Z'],
-  ])('of %s', (_, name, expected) => expect(named(name)).toBe(expected));
+  ])('are parsed for %s', (_, name, expected) => expect(named(name)).toBe(expected));
 
   test.each([
     'snapshot.db',
@@ -53,9 +53,9 @@ describe('names of snapshots', () => {
     'etcd-2027-01-01.db',
     'etcd-2026-02-31.db',
     'etcd-05-06-2026.db',
-  ])('%s has no time, or none that is certain', (name) => expect(named(name)).toBeUndefined());
+  ])('%s has no unambiguous timestamp', (name) => expect(named(name)).toBeUndefined());
 
-  test('the file shows whether a time without a zone is in UTC', () => {
+  test('the modification time shows whether a timestamp without a time zone is in UTC', () => {
     expect(named('snapshot_2026-06-25_190035.db', new Date('2026-06-25T19:00:41.000Z'))).toBe('2026-06-25T19:00:35.000Z');
   });
 });

@@ -1,13 +1,13 @@
 /**
- * Finds the time that other tools and scripts write into the names of snapshots, such as
+ * Parses the timestamp that other tools and scripts write into the names of snapshots, such as
  * `snapshot_2024-06-25_190035.db` (OpenShift), `db-2024-06-25_19-00` (Bitnami),
- * `etcd-2025-11-22_10:00:00` (kubespray), `etcd-snapshot-node1-1716800000` (RKE2, k3s), or any usual form
+ * `etcd-2025-11-22_10:00:00` (kubespray), `etcd-snapshot-node1-1716800000` (RKE2, k3s), or any common output format
  * of `date`.
  */
 
 const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec'];
 
-/** Hours before UTC. `CST` and `IST` are missing, because they are used in several parts of the world. */
+/** Hours ahead of UTC. `CST` and `IST` are omitted, because they are ambiguous. */
 const ZONES: Readonly<Record<string, number>> = {
   z: 0,
   utc: 0,
@@ -35,32 +35,32 @@ const ZONE = String.raw`(?:[_ -]?(?<zone>${Object.keys(ZONES).join('|')})(?![a-z
 const MONTH_NAME = `(?<word>${MONTHS.join('|')})[a-z]*`;
 const END = String.raw`(?!\d)`;
 
-/** From the most to the least certain form. */
+/** The formats are ordered from the most to the least certain. */
 const FORMS = [
   String.raw`(?<year>20\d{2})(?<dash>[-_.]?)(?<month>0[1-9]|1[0-2])\k<dash>(?<day>0[1-9]|[12]\d|3[01])(?:${TIME}${ZONE})?${END}`,
   String.raw`(?<day>\d{1,2})[-_. ]?${MONTH_NAME}[-_. ]?(?<year>20\d{2})(?:${TIME}${ZONE})?${END}`,
   String.raw`(?<year>20\d{2})[-_. ]?${MONTH_NAME}[-_. ]?(?<day>\d{1,2})(?:${TIME}${ZONE})?${END}`,
-  // Without a format, `date` writes `Sat Dec  5 02:00:00 UTC 2026`.
+  // Without a format, `date` prints `Sat Dec  5 02:00:00 UTC 2026`.
   String.raw`${MONTH_NAME}[-_. ]+(?<day>\d{1,2})(?:${TIME})?(?:[_ -](?<zone>[a-z]{3,4}))?[-_. ,]+(?<year>20\d{2})${END}`,
   String.raw`(?<first>\d{2})(?<dash>[-_.]?)(?<other>\d{2})\k<dash>(?<year>20\d{2})(?:${TIME}${ZONE})?${END}`,
-  // With separators, this could be a part of an IP address.
+  // With separators, this could be part of an IP address.
   String.raw`(?<short>\d{2})(?<month>0[1-9]|1[0-2])(?<day>0[1-9]|[12]\d|3[01])(?:${TIME}${ZONE})?${END}`,
 ].map((form) => new RegExp(String.raw`(?<!\d)${form}`, 'gi'));
 
-/** The first release of etcd 3 was in 2016, so an earlier time is another number. */
+/** etcd 3 was first released in 2016, so a number that parses as an earlier time is not a timestamp. */
 const EARLIEST_MS = Date.UTC(2016, 0);
 
-/** Of 2001 to 2033, in seconds or milliseconds. */
+/** Matches Unix timestamps from 2001 to 2033, in seconds or milliseconds. */
 const UNIX = /(?<!\d)(1\d{9})(\d{3})?(?!\d)/g;
 
-/** Writing a snapshot takes at most this long after its name was made. */
+/** A snapshot is completely written within this time after its name was generated. */
 const WRITING_MS = 30 * 60_000;
-/** Clocks of two machines may differ this much. */
+/** The tolerated clock skew between two hosts. */
 export const SKEW_MS = 5 * 60_000;
 
 /**
- * @param modified last change of the file. A later time in the name is none: a number only looks like
- *   one. If the name has no zone, this may show whether it is in UTC or in local time.
+ * @param modified the modification time of the file. A number in the name that parses as a later time is not a
+ *   timestamp. If the name has no time zone, this may show whether it uses UTC or local time.
  */
 export function timeNamed(name: string, modified: Date): Date | undefined {
   const text = plain(name);
@@ -68,14 +68,14 @@ export function timeNamed(name: string, modified: Date): Date | undefined {
   for (const form of FORMS) {
     const found = [...text.matchAll(form)].flatMap(({ groups = {} }) => candidatesOf(groups, modified));
     const [time, other] = [...new Set(found.filter(isPossible))].toSorted((a, b) => b - a);
-    // With 05-12 it is unknown which one is the month.
+    // In 05-12, either number could be the month.
     if (time !== undefined && (other === undefined || !form.source.includes('<first>'))) return new Date(time);
   }
   const unix = [...text.matchAll(UNIX)].map(([, seconds, ms = '000']) => Number(`${seconds}${ms}`)).findLast(isPossible);
   return unix === undefined ? undefined : new Date(unix);
 }
 
-/** Stores and copies replace the colon, which Windows and URLs do not allow. */
+/** Restores colons, which stores and copy tools replace because Windows and URLs do not allow them. */
 function plain(name: string): string {
   return name
     .replaceAll(/%([2-7][\dA-F])/gi, (_, hex: string) => String.fromCodePoint(Number.parseInt(hex, 16)))
@@ -98,7 +98,7 @@ function candidatesOf(groups: Groups, modified: Date): number[] {
         ];
   return dates.flatMap(([monthOf, dayOf]) => {
     const date = new Date(Date.UTC(wholeYear, monthOf - 1, dayOf));
-    // There is no 31 June.
+    // Rejects dates such as June 31.
     const isDate = date.getUTCMonth() === monthOf - 1 && date.getUTCDate() === dayOf;
     return isDate ? [momentOf(wholeYear, monthOf - 1, dayOf, groups, modified)] : [];
   });
@@ -114,7 +114,7 @@ function momentOf(year: number, month: number, day: number, { hour, minute, seco
   return sinceMs >= -SKEW_MS && sinceMs <= WRITING_MS ? utc : new Date(year, month, day, ...clock).getTime();
 }
 
-/** Only the day is known. Noon is on the same day in most time zones. */
+/** Only the day is known. Noon falls on the same day in most time zones. */
 function onDay(noon: Date, modified: Date): number {
   return noon.toDateString() === modified.toDateString() ? modified.getTime() : noon.getTime();
 }

@@ -22,7 +22,7 @@ async function sweep(store: MemoryStore, others: readonly MemoryStore[] = []): P
   return result;
 }
 
-/** Data without a manifest. */
+/** Seeds backup data without a manifest. */
 function seedLeftover(store: MemoryStore, time: string): string {
   const manifest = seedBackup([store], { time });
   store.objects.delete(keyOfManifest(manifest));
@@ -64,7 +64,7 @@ describe('the sweep', () => {
     for (const key of [young, own]) expect(store.objects.has(key)).toBe(true);
   });
 
-  test('keeps objects that are younger than the grace period, by name or time', async () => {
+  test('keeps objects that are within the grace period by object key or modification time', async () => {
     const store = memoryStore('local');
     seedBackup([store], { time: '2026-11-23T23:00:00.000Z' });
     seedLeftover(store, YOUNG);
@@ -114,7 +114,7 @@ describe('the sweep', () => {
     expect((await sweep(local, [s3])).removed).toEqual([]);
   });
 
-  test('keeps checks while any store has the backup, or does not answer', async () => {
+  test('keeps checks while any store has the backup or is unreachable', async () => {
     const [local, s3] = [memoryStore('local'), memoryStore('s3')];
     const elsewhere = seedBackup([s3], { time: OLD });
     const unreadable = seedBackup([s3], { time: LATER });
@@ -148,7 +148,7 @@ describe('the sweep', () => {
     expect(await sweep(store)).toMatchObject({ removed: [], kept: [{ key: leftover, reason: 'object lock' }] });
   });
 
-  test('spares the data of a held backup, and lists it again if a removal was killed halfway', async () => {
+  test('spares the data of a held backup, and puts back its manifest if a removal was killed halfway', async () => {
     const store = memoryStore('local');
     const manifest = seedBackup([store], { time: OLD });
     seedBackup([store], { time: LATER });
@@ -158,7 +158,7 @@ describe('the sweep', () => {
     expect(await sweep(store)).toMatchObject({ removed: [], restored: [manifest.id] });
     expect(store.objects.get(keyOfManifest(manifest))?.body).toEqual(body);
 
-    // An earlier release held it without the manifest.
+    // Holds written by earlier releases do not contain the manifest.
     const other = seedBackup([store], { time: '2026-11-22T08:30:00.000Z' });
     store.objects.delete(keyOfManifest(other));
     seedCheck([store], { id: other.id, kind: 'hold', time: LATER });

@@ -1,6 +1,6 @@
 /**
- * Removes objects of this cluster that a crash left, once they are older than the grace period. The
- * catalog lists other unexpected objects as oddities.
+ * Removes this cluster's objects that a crash left behind, once they are older than the grace period. The catalog
+ * reports other unexpected objects in `oddities`.
  */
 import { type ParsedKey, parseKey } from '../format/keys.ts';
 import { timeOfId } from '../format/ids.ts';
@@ -11,24 +11,24 @@ import { deleteAll, type KeptObject } from './remove.ts';
 import type { Backup, Catalog } from './types.ts';
 
 export interface SweepClusterOptions {
-  /** Of all stores of the cluster: a check is useless only if no store has its backup. */
+  /** The catalog of all the cluster's stores, because a check is orphaned only if no store has its backup. */
   readonly catalog: Catalog;
-  /** All of these stores that are open, because any of them may have a hold. */
+  /** All open stores of the cluster, because any of them may have a hold. */
   readonly stores: readonly Store[];
-  /** A younger leftover may belong to a backup that another process is taking or copying. */
+  /** A more recent leftover may belong to a backup that another process is still taking or copying. */
   readonly graceMs: number;
   readonly now: Date;
   readonly signal: AbortSignal;
-  /** Whether the rules would keep a backup of this time. Default: none is kept. */
+  /** Whether the retention rules would keep a backup from this time. By default, none is kept. */
   readonly isWanted?: ((id: string) => boolean) | undefined;
 }
 
 export interface SweepResult {
   readonly removed: readonly string[];
   readonly kept: readonly KeptObject[];
-  /** Held backups that are listed again, because their manifest was put back. */
+  /** Held backups that are visible again because their manifest was put back. */
   readonly restored: readonly string[];
-  /** Temporary files and unfinished uploads. */
+  /** Temporary files and incomplete uploads. */
   readonly store: SweepReport;
 }
 
@@ -58,9 +58,9 @@ export async function sweepCluster(store: Store, options: SweepClusterOptions): 
     const timeMs = timeOfId(id)!;
     const request = { cluster: catalog.cluster, id, stores: asked, newer: newer?.id, signal };
     if (parsed.type === 'data' && (await putBackHeld(store, request, now))) restored.push(id);
-    // A person may have deleted the manifest by mistake, so the data stays until the store has a newer
-    // verified backup, and as long as the rules would keep it. The second look finds a slow backup that was
-    // published since the listing.
+    // An operator may have deleted the manifest by mistake, so the data stays until the store has a newer verified
+    // backup, and for as long as the rules would keep it. Checking for the manifest again catches a slow backup that
+    // was published after the listing.
     const isUseless =
       isOld(modified, timeMs) &&
       newer !== undefined &&
@@ -80,13 +80,16 @@ export async function sweepCluster(store: Store, options: SweepClusterOptions): 
 }
 
 function newestVerified({ backups }: Catalog, store: string, nowMs: number): Backup | undefined {
-  // With a clock that was ahead, everything would be older.
+  // A backup from a clock that was ahead would make everything else seem older.
   return backups.findLast(
     ({ copies, doubt, timeMs }) => copies.some((copy) => copy.store === store && copy.verified) && doubt === undefined && timeMs <= nowMs,
   );
 }
 
-/** Backups with data that had a manifest once: indexes and checks come after it. A killed backup has none. */
+/**
+ * Returns the backups whose data once had a manifest, as shown by an index or a check, which are written after the
+ * manifest. A backup that was killed has neither.
+ */
 function onceListed(leftovers: readonly ParsedKey[]): ReadonlySet<string> {
   const idsOf = (...types: readonly ParsedKey['type'][]): Set<string> =>
     new Set(leftovers.flatMap((parsed) => ('id' in parsed && types.includes(parsed.type) ? [parsed.id] : [])));
@@ -94,7 +97,7 @@ function onceListed(leftovers: readonly ParsedKey[]): ReadonlySet<string> {
   return new Set([...idsOf('data')].filter((id) => later.has(id)));
 }
 
-/** Backups of which other stores have any object. */
+/** Returns the backups that have any object on another store. */
 function idsElsewhere({ backups, oddities }: Catalog, store: string): Set<string> {
   const odd = oddities.filter((each) => each.store !== store).map(({ key }) => parseKey(key));
   return new Set([...backups.map(({ id }) => id), ...odd.flatMap((parsed) => (parsed !== undefined && 'id' in parsed ? [parsed.id] : []))]);

@@ -49,7 +49,7 @@ async function found(id: string): Promise<Backup> {
 }
 
 describe('with trusted keys', () => {
-  test('the backup of another cluster with an edited manifest does not count, and is named', async () => {
+  test("a different cluster's backup with an edited manifest is ignored and reported", async () => {
     const text = encodeManifest(
       sampleManifest({ cluster: 'test', time: '2026-11-23T10:00:00.000Z', revision: '100', stores: ['a', 'b'] }),
       ours,
@@ -65,7 +65,7 @@ describe('with trusted keys', () => {
     expect(findBackup(await read(stores, { ...trust, except: [forged.id] }), forged.id).id).toBe(forged.id);
   });
 
-  test('a foreign key does not count, several trusted ones do, and without any nothing is checked', async () => {
+  test('an untrusted key does not count, several trusted keys do, and nothing is checked without trusted keys', async () => {
     const foreign = backup('2026-11-23T10:00:00.000Z', theirs, { revision: '100' });
     expect((await read()).backups).toHaveLength(2);
     const both = await read(stores, { ...trust, keys: new Set([ours.publicKey, theirs.publicKey]) });
@@ -73,7 +73,7 @@ describe('with trusted keys', () => {
     expect((await readCatalog(stores, 'prod', { signal })).backups).toHaveLength(3);
   });
 
-  test('an unsigned manifest on one store takes nothing from the signed ones', async () => {
+  test('an unsigned manifest on one store does not affect the signed manifests', async () => {
     const changed = { ...newest!, keyCount: 1 };
     stores[0]!.objects.set(keyOfManifest(changed), { body: encodeManifest(changed), modified: new Date() });
     expect(await found('latest')).toMatchObject({
@@ -81,13 +81,13 @@ describe('with trusted keys', () => {
       manifest: { keyCount: 12 },
       copies: [{ verified: false }, { verified: true }],
     });
-    // A second manifest for the same backup, under another name.
+    // Add a second manifest for the same backup, under a different object key.
     const second = { ...old!, revision: '1000' };
     for (const { objects } of stores) objects.set(keyOfManifest(second), { body: encodeManifest(second), modified: new Date() });
     expect(await found(old!.id)).toMatchObject({ state: 'complete', manifest: { revision: '41' } });
   });
 
-  test('facts that help a backup need a signature, others do not', async () => {
+  test('only facts that make a backup more trusted or removable need a signature', async () => {
     const { id } = newest!;
     const failed = { kind: 'verify', id, store: 'a', level: 'stored', outcome: 'failed' } as const;
     await writeCheck([stores[0]!], 'prod', failed, facts(undefined, '2026-11-22T11:00:00.000Z'));
@@ -107,7 +107,7 @@ describe('with trusted keys', () => {
     expect((await found(id)).drills).toEqual([]);
   });
 
-  test('only signed acceptances open a generation, and none of another cluster', async () => {
+  test('only signed acceptances for the same cluster accept a generation', async () => {
     backup('2026-11-23T10:00:00.000Z', ours, { lineage: 'zyxwvtsrqpnmkjhg', clusterId: 'ab' });
     const accept = { kind: 'accept', lineage: 'zyxwvtsrqpnmkjhg', clusterId: 'ab' } as const;
     const accepted = async (): Promise<boolean> => (await read()).generations.at(-1)!.accepted;
@@ -118,7 +118,7 @@ describe('with trusted keys', () => {
     expect(await accepted()).toBe(false);
     await writeAcceptance(stores, 'prod', accept, facts(ours));
     expect(await accepted()).toBe(true);
-    // A restore on a machine without the key still warns the next one.
+    // A restore on a host without the signing key still causes a warning at the next restore.
     await writeAcceptance(stores, 'prod', { ...accept, kind: 'restore' }, facts());
     expect(await read()).toMatchObject({ acceptances: [{ kind: 'accept' }], everyRestore: [{ kind: 'restore' }, { kind: 'restore' }] });
   });

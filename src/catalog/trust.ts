@@ -1,9 +1,9 @@
 /**
- * Leaves out what no trusted key has signed, before anything else looks at the listing of a store. Otherwise a
- * person who can write to the store decides what a restore uses, and what retention removes.
+ * Filters out everything that no trusted key has signed, before any other code uses the listing of a store. Otherwise
+ * anyone with write access to the store could control what a restore uses and what retention removes.
  *
- * Facts that can only make a backup less trusted count without a signature. They never choose another backup
- * in silence, because a restore names the newer ones that it does not use.
+ * Facts that can only make a backup less trusted count without a signature. They never cause a different backup to be
+ * chosen silently, because a restore reports the newer backups that it skips.
  */
 import { createHash } from 'node:crypto';
 import { decodeAcceptance } from '../format/facts.ts';
@@ -14,7 +14,10 @@ import type { Acceptance } from '../format/types.ts';
 import type { FoundCheck, FoundManifest, StoreScan } from './scan.ts';
 import type { Oddity, Trust } from './types.ts';
 
-/** SHA-256 of objects that signed checks name. @param scans of all stores, because a signature on one of them counts for all */
+/**
+ * Returns the SHA-256 digests of the objects that signed checks list.
+ * @param scans the scans of all stores, because a signature on one store counts for all
+ */
 export function signedObjects(scans: readonly StoreScan[], cluster: string, trust: Trust): ReadonlySet<string> {
   const lists = scans.flatMap((scan) =>
     scan.checks.flatMap(({ key, check }) =>
@@ -22,7 +25,7 @@ export function signedObjects(scans: readonly StoreScan[], cluster: string, trus
     ),
   );
   const signed = new Set(lists.filter(({ scan, key }) => isSigned(scan, key, trust)).flatMap(({ objects }) => objects));
-  // After a change of the key, the new one has signed the lists of the old one.
+  // After a key rotation, the new key has signed the lists of the old key.
   const older = lists.filter(({ scan, key }) => signed.has(digestOf(scan.cacheable.get(key)!.body)));
   return new Set([...signed, ...older.flatMap(({ objects }) => objects)]);
 }
@@ -68,9 +71,9 @@ export function trustedScans(
 }
 
 const UNSIGNED = 'it has no signature';
-const FOREIGN = 'its signature is not valid, or its key is not in signing.trusted';
+const FOREIGN = 'its signature is invalid, or the signing key is not in signing.trusted';
 
-/** A second manifest under the name of a signed backup must not make it unreadable. */
+/** A second manifest with the ID of a signed backup must not make that backup unreadable. */
 function onlyTrusted({ cacheable }: StoreScan, id: string, isTrusted: (key: string) => boolean): FoundManifest | undefined {
   for (const [key, { body, size, modifiedMs }] of cacheable) {
     const parsed = parseKey(key);
@@ -82,7 +85,7 @@ function onlyTrusted({ cacheable }: StoreScan, id: string, isTrusted: (key: stri
   return undefined;
 }
 
-/** Of the whole object, in hex. */
+/** Returns the SHA-256 digest of the entire object, in hex. */
 export function digestOf(body: Buffer): string {
   return createHash('sha256').update(body).digest('hex');
 }

@@ -3,12 +3,12 @@ import type { Doubt } from './doubts.ts';
 import type { Difference } from './most-voters.ts';
 import type { Acceptance, Check, Manifest, Proof } from '../format/types.ts';
 
-/** Imported snapshots of other tools do not count for schedules, ages and generations. */
+/** Snapshots imported from other tools do not count for schedules, backup ages and generations. */
 export function isImported({ manifest }: Pick<Backup, 'manifest'>): boolean {
   return manifest.lineage === IMPORTED_LINEAGE;
 }
 
-/** Members have confirmed the data, and a copy of it is still whole. */
+/** Members have confirmed the data, and at least one copy is still intact. */
 export function isProved({ proof, state }: Pick<Backup, 'proof' | 'state'>): boolean {
   return proof !== undefined && state !== 'damaged';
 }
@@ -17,52 +17,52 @@ export function isProved({ proof, state }: Pick<Backup, 'proof' | 'state'>): boo
 export interface Copy {
   readonly store: string;
   readonly manifest: 'present' | 'missing' | 'unreadable' | 'newer-schema';
-  /** `wrong-size`: the manifest names another length. */
+  /** `wrong-size`: the size differs from the size in the manifest. */
   readonly data: 'present' | 'missing' | 'wrong-size';
-  /** Files of the machine, if this store should have them: `missing` also for a wrong size. */
+  /** The state of the host files, if this store should have them. A wrong size also counts as `missing`. */
   readonly files?: 'present' | 'missing';
-  /** The newest verify check, or an older one that failed at a level that no later check reached. */
+  /** The newest verify check, or an older check that failed at a level that no later check reached. */
   readonly check: Check | undefined;
-  /** For each level: time of the last success at this or a higher level, ms since 1970. */
+  /** For each level, the time of the last success at that level or higher, in epoch ms. */
   readonly soundMs: Readonly<Partial<Record<NonNullable<Check['level']>, number>>>;
-  /** Its content was read successfully, when it was taken or later, and no check has failed since. */
+  /** The content was read successfully, during the backup or later, and no check has failed since. */
   readonly verified: boolean;
 }
 
 export interface Backup {
   readonly id: string;
   readonly cluster: string;
-  /** Start of the backup, by the clock of the machine that took it. For an imported one, see src/catalog/imported.ts. */
+  /** The start time of the backup, by the clock of the host that took it. For imported backups, see src/catalog/imported.ts. */
   readonly timeMs: number;
-  /** Nothing tells when this imported snapshot was taken, so `timeMs` means nothing. */
+  /** It is unknown when this imported snapshot was taken, so `timeMs` is meaningless. */
   readonly undated?: boolean;
-  /** Time of the data: `timeMs`, unless other backups show that a clock was wrong. */
+  /** The time of the data. It equals `timeMs` unless other backups show that a clock was wrong. */
   readonly asOfMs: number;
-  /** Set if the time contradicts the content of other backups. */
+  /** Set if the timestamp contradicts the content of other backups. */
   readonly doubt?: Doubt | undefined;
-  /** From the first store with a readable one. src/catalog/seams.ts may correct the lineage. */
+  /** The manifest from the first store that has a readable one. src/catalog/seams.ts may correct the lineage. */
   readonly manifest: Manifest;
   readonly copies: readonly Copy[];
-  /** `complete`: on all intended stores that were asked. `damaged`: no store has a whole copy. */
+  /** `complete`: the backup is on all intended stores that were queried. `damaged`: no store has an intact copy. */
   readonly state: 'complete' | 'partial' | 'damaged';
-  /** Stores have different manifests of it. Either may be wrong, so no copy counts as verified. */
+  /** The stores have different manifests for the backup. Any of them may be wrong, so no copy counts as verified. */
   readonly manifestsDiffer?: true;
-  /** Intended stores that were not asked, because of `--from` or a changed configuration. */
+  /** Intended stores that were not queried, because of `--from` or a configuration change. */
   readonly unasked: readonly string[];
-  /** Reason of the hold. */
+  /** The reason for the hold, if the backup is held. */
   readonly held: string | undefined;
   readonly suspect: string | undefined;
-  /** Set if members had different data, and the backup has that of most voters. */
+  /** Set if members had different data, and the backup has the data of a majority of the voters. */
   readonly difference?: Difference;
-  /** From the manifest, or from members that were asked later. */
+  /** The proof from the manifest, or from a later hash comparison with the members. */
   readonly proof: Proof | undefined;
-  /** Rehearsed restores, newest first. */
+  /** Drill results, newest first. */
   readonly drills: readonly Check[];
 }
 
 /**
- * Whether a copy had the right content once. Copies with the same stored bytes have the same content, so it need
- * not be hashed again.
+ * Whether the content of any copy has ever been verified. Copies with the same stored bytes have the same content, so
+ * it need not be hashed again.
  */
 export function hadSoundContent({ copies }: Pick<Backup, 'copies'>): boolean {
   return copies.some(({ soundMs }) => soundMs.content !== undefined);
@@ -79,7 +79,7 @@ export interface Oddity {
     | 'unreadable-check'
     | 'data-without-manifest'
     | 'manifest-of-another-cluster'
-    /** No trusted key has signed this manifest, so the backup does not count. */
+    /** No trusted key has signed this manifest, so the backup is ignored. */
     | 'not-signed'
     /** Another store has a different manifest for the same backup. */
     | 'manifests-differ';
@@ -92,9 +92,9 @@ export interface Generation {
   readonly clusterId: string;
   readonly firstId: string;
   readonly accepted: boolean;
-  /** Retention no longer protects its newest verified backup. */
+  /** Retention no longer protects the newest verified backup of this generation. */
   readonly released: boolean;
-  /** A later generation may in truth be older: times are doubtful, and no manifest tells the order. */
+  /** A later generation may actually be older: the timestamps are uncertain, and no manifest records the order. */
   readonly orderUnknown?: true;
 }
 
@@ -103,46 +103,46 @@ export interface Seam {
   readonly id: string;
   readonly lineage: string;
   readonly asOfMs: number;
-  /** A person has accepted this backup, or a later generation. */
+  /** An operator has accepted this backup, or a later generation. */
   readonly accepted: boolean;
 }
 
-/** An object of etcd-warden whose backup has no manifest on this store. A crash may have left it. */
+/** An etcd-warden object whose backup has no manifest on this store, possibly left behind by a crash. */
 export interface Leftover {
   readonly store: string;
   readonly key: string;
   readonly modified: Date;
 }
 
-/** Whose signatures count. */
+/** Defines which signatures are trusted. */
 export interface Trust {
-  /** As `ssh-ed25519 AAAA…`. */
+  /** Public keys in the form `ssh-ed25519 AAAA…`. */
   readonly keys: ReadonlySet<string>;
-  /** Backups whose id begins with one of these need no signature. */
+  /** Backups whose ID starts with one of these prefixes need no signature. */
   readonly except: readonly string[];
 }
 
-/** All backups of one cluster, on all stores that were asked. */
+/** All backups of one cluster, on all stores that were queried. */
 export interface Catalog {
   readonly cluster: string;
-  /** Oldest data first. */
+  /** Sorted by the age of the data, oldest first. */
   readonly backups: readonly Backup[];
   readonly generations: readonly Generation[];
   readonly seams: readonly Seam[];
   readonly acceptances: readonly Acceptance[];
   readonly oddities: readonly Oddity[];
   readonly leftovers: readonly Leftover[];
-  /** Prune nothing while there are any: they may have holds and acceptances. */
+  /** Do not prune while any store is unreachable, because it may have holds and acceptances. */
   readonly unreachable: readonly { readonly store: string; readonly error: Error }[];
-  /** Undefined if signatures are not checked. Recorded changes must have the same ones. */
+  /** Undefined if signatures are not checked. The change log must be signed by the same keys. */
   readonly trust?: Trust | undefined;
-  /** With `trust`: SHA-256 of objects that trusted keys have signed besides manifests, such as key indexes. */
+  /** Set with `trust`: the SHA-256 digests of signed objects other than manifests, such as key indexes. */
   readonly signedObjects?: ReadonlySet<string>;
-  /** With `trust`: also restore records without a trusted signature, for warnings. */
+  /** Set with `trust`: all restore records, including those without a trusted signature. They are used for warnings. */
   readonly everyRestore?: readonly Acceptance[];
 }
 
-/** All ids that etcd has given to the cluster, as far as backups and restores were recorded. */
+/** Returns all IDs that etcd has assigned to the cluster, as recorded by backups and restores. */
 export function clusterIdsOf({ backups, acceptances }: Pick<Catalog, 'backups' | 'acceptances'>): readonly string[] {
   return [...new Set([...backups.map(({ manifest }) => manifest.clusterId), ...acceptances.map(({ clusterId }) => clusterId)])];
 }

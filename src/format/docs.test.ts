@@ -9,7 +9,7 @@ import type { Acceptance, Check, Manifest } from './types.ts';
 
 const page = readFileSync(new URL('../../docs/formats.md', import.meta.url), 'utf8');
 
-/** Contains every field: the type requires this. */
+/** The type requires this manifest to contain every field. */
 const fullManifest: Required<Manifest> = {
   ...(sampleManifest() as Required<Manifest>),
   label: 'x',
@@ -67,7 +67,7 @@ const fullAcceptance: Required<Acceptance> = {
 };
 
 describe('docs/formats.md', () => {
-  test('lists the fields of a manifest, in order, and which of them may be absent', () => {
+  test('lists the fields of a manifest in order, and marks the optional ones', () => {
     expect(Object.keys(fullManifest).sort()).toEqual(Object.keys(MANIFEST_FIELDS).sort());
     const written = JSON.parse(encodeManifest(fullManifest).toString()) as Record<string, unknown>;
     const expected = pathsOf(written)
@@ -83,7 +83,7 @@ describe('docs/formats.md', () => {
     expect(tableUnder('Generations')).toEqual(tableOf(ACCEPTANCE_FIELDS));
   });
 
-  test('lists the fields of the record of a restore, in order', () => {
+  test('lists the fields of a restore record in order', () => {
     expect(Object.keys(fullRestore).sort()).toEqual(Object.keys(RESTORE_RECORD_FIELDS).sort());
     const written = JSON.parse(encodeRestoreRecord(fullRestore).toString()) as Record<string, unknown>;
     expect(tableUnder('Restore record').map(({ path }) => path)).toEqual(pathsOf(written).map((path) => path.slice(1)));
@@ -96,14 +96,14 @@ describe('docs/formats.md', () => {
     expect(RESTORE_RECORD_MAX_BYTES).toBe(MANIFEST_MAX_BYTES);
   });
 
-  test('names the limit of a manifest', () => {
+  test('states the size limit of a manifest', () => {
     expect(MANIFEST_MAX_BYTES).toBe(8 * 1024);
     expect(page).toContain('at most 8 KiB');
     expect(TEXT_LENGTH).toBeLessThan(MANIFEST_MAX_BYTES);
   });
 });
 
-/** A row names one or more fields. The meaning of an optional field begins with "optional". */
+/** A row lists one or more fields. The meaning of an optional field starts with "optional". */
 function tableUnder(heading: string): { path: string; present: string }[] {
   const section = page.split(`\n## ${heading}\n`)[1]!.split('\n## ')[0]!;
   const fields = section.split('\n| field | meaning |\n')[1]!.split('\n\n')[0]!;
@@ -116,7 +116,7 @@ function tableOf(fields: object): { path: string; present: string }[] {
   return Object.entries(fields).map(([path, field]) => ({ path, present: typeof field === 'function' ? 'always' : 'optional' }));
 }
 
-/** `plain.bytes`, `marks[].time`, `stores[]`. */
+/** Returns paths such as `plain.bytes`, `marks[].time` and `stores[]`. */
 function pathsOf(value: unknown): string[] {
   if (Array.isArray(value)) return [...new Set(value.flatMap((each) => pathsOf(each)))].map((path) => `[]${path}`);
   if (typeof value !== 'object' || value === null) return [''];

@@ -14,7 +14,7 @@ const acceptance = sampleAcceptance({ reason: 'restored after the outage' });
 const acceptanceAt = acceptanceKey('prod', new Date(acceptance.time), 'accept', random);
 
 describe('checks', () => {
-  test('what was written is read back', () => {
+  test('a check survives a round trip', () => {
     const drill = { level: 'started', recoveryMs: 1500, revision: '7', keyCount: 3, sampled: 2, etcd: '3.6.16' } as const;
     const drilled = sampleCheck({ id, kind: 'drill', store: 'local', outcome: 'ok', drill });
     for (const check of [verify, sampleCheck({ id, kind: 'hold' }), drilled]) {
@@ -36,7 +36,7 @@ describe('checks', () => {
     [{ kind: 'drill', drill: { level: 'dreamt' } }, 'drill.level is "dreamt"'],
     [{ kind: 'bless' }, 'kind is "bless"'],
     [{ schema: 2 }, 'schema is 2, expected 1'],
-  ])('%j is refused', (fields, sentence) => {
+  ])('%j is rejected', (fields, sentence) => {
     const bytes = Buffer.from(JSON.stringify({ ...verify, ...fields }));
     expect(() => decodeCheck(bytes, key)).toThrow(sentence);
   });
@@ -46,7 +46,7 @@ describe('checks', () => {
     expect(() => encodeCheck(without)).toThrow(/outcome is missing/);
   });
 
-  test('a check with the key of another backup, time or kind is refused', () => {
+  test('a check under the object key of a different backup, time or kind is rejected', () => {
     const bytes = encodeCheck(verify);
     const other = '20261122T100000123Z-aaaaaa';
     for (const wrong of [
@@ -64,7 +64,7 @@ describe('checks', () => {
     expect(() => decodeCheck(Buffer.alloc(FACT_MAX_BYTES + 1, 0x20), key)).toThrow(/at most 4096 bytes/);
   });
 
-  test('any bytes cause only the documented error', () => {
+  test('arbitrary bytes cause only the documented error', () => {
     fc.assert(
       fc.property(fc.constantFrom<keyof Check>('kind', 'id', 'time', 'level', 'reason'), fc.jsonValue(), (name, value) => {
         for (const decode of [
@@ -84,7 +84,7 @@ describe('checks', () => {
 });
 
 describe('acceptances', () => {
-  test('what was written is read back', () => {
+  test('an acceptance survives a round trip', () => {
     expect(decodeAcceptance(encodeAcceptance(acceptance), acceptanceAt)).toEqual(acceptance);
   });
 
@@ -94,17 +94,17 @@ describe('acceptances', () => {
     const at = acceptanceKey('prod', new Date(announced.time), 'restore', random);
     expect(decodeAcceptance(encodeAcceptance(announced), at)).toEqual(announced);
     const { restore: _, ...bare } = announced;
-    // The acceptance is valid without a record of a newer version.
+    // The acceptance stays valid when its record has a newer schema and is dropped.
     expect(decodeAcceptance(json({ ...announced, restore: { schema: 2, shape: 'another' } }), at)).toEqual(bare);
     expect(decodeAcceptance(json(bare), at)).toEqual(bare);
     expect(() => encodeAcceptance({ ...announced, clusterId: 'c' })).toThrow(
-      /restore.clusterId is "b0c4e1f2a3d4c5b6", expected the cluster id c/,
+      /restore.clusterId is "b0c4e1f2a3d4c5b6", expected the acceptance's cluster ID c/,
     );
     expect(() => encodeAcceptance({ ...announced, kind: 'accept' })).toThrow(/expected nothing in an acceptance of kind accept/);
     expect(() => encodeAcceptance({ ...announced, restore: { ...restore, members: [] } })).toThrow(/restore.members is a list of 0/);
   });
 
-  test('an acceptance with a wrong key is refused', () => {
+  test('an acceptance under the wrong object key is rejected', () => {
     for (const wrong of [
       acceptanceKey('prod', new Date(0), 'accept', random),
       acceptanceKey('prod', new Date(acceptance.time), 'restore', random),

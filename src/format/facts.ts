@@ -1,4 +1,4 @@
-/** Checks of backups and facts about generations. They never change; the newest of a kind counts. */
+/** Encodes and decodes checks of backups and facts about generations. They are immutable, and the newest of a kind wins. */
 import { WardenError } from '../errors.ts';
 import { parseKey } from './keys.ts';
 import { parseJson, readProof, serialized, tidyText } from './manifest.ts';
@@ -34,7 +34,7 @@ export const FACT_MAX_BYTES = 4096;
 /** An acceptance may contain a restore record of up to 8 KiB. */
 export const ACCEPTANCE_MAX_BYTES = 12_288;
 
-/** As many as fit into a fact. */
+/** This many digests fit into one fact. */
 export const MAX_OBJECTS = 40;
 
 export const DRILL_FIELDS: Fields<DrillFigures> = {
@@ -82,21 +82,21 @@ export const ACCEPTANCE_FIELDS: Fields<Acceptance> = {
 const readCheckFields = record<Check>(CHECK_FIELDS);
 const readAcceptanceFields = record<Acceptance>(ACCEPTANCE_FIELDS);
 
-/** @throws WardenError `manifest-invalid` when readers would refuse the check */
+/** @throws WardenError `manifest-invalid` if readers would reject the check */
 export function encodeCheck(check: Check, signer?: Signer): Buffer {
   if (signer !== undefined) return signJson((signature) => encodeCheck({ ...check, signature }), signer);
   return serialized(readCheck(tidied(check)));
 }
 
-/** @throws WardenError `manifest-invalid` when readers would refuse the acceptance */
+/** @throws WardenError `manifest-invalid` if readers would reject the acceptance */
 export function encodeAcceptance(acceptance: Acceptance, signer?: Signer): Buffer {
   if (signer !== undefined) return signJson((signature) => encodeAcceptance({ ...acceptance, signature }), signer);
   return serialized(readAcceptance(tidied(acceptance)));
 }
 
 /**
- * The key must contain the same kind, id and time.
- * @throws WardenError `manifest-invalid` and no other error, whatever the bytes are
+ * The object key must contain the same kind, ID and time as the check.
+ * @throws WardenError `manifest-invalid` and no other error, for any input
  */
 export function decodeCheck(bytes: Uint8Array, key: string): Check {
   const check = readCheck(parseFact(bytes, FACT_MAX_BYTES));
@@ -108,8 +108,8 @@ export function decodeCheck(bytes: Uint8Array, key: string): Check {
 }
 
 /**
- * The key must contain the same kind and time.
- * @throws WardenError `manifest-invalid` and no other error, whatever the bytes are
+ * The object key must contain the same kind and time as the acceptance.
+ * @throws WardenError `manifest-invalid` and no other error, for any input
  */
 export function decodeAcceptance(bytes: Uint8Array, key: string): Acceptance {
   const acceptance = readAcceptance(parseFact(bytes, ACCEPTANCE_MAX_BYTES));
@@ -124,7 +124,7 @@ function parseFact(bytes: Uint8Array, maxBytes: number): unknown {
   if (bytes.length > maxBytes) throw invalid('the size', `at most ${maxBytes} bytes`, bytes.length);
   const value = parseJson(bytes);
   const schema = schemaOf(value);
-  // An error, unlike in a manifest: the catalog then assumes the worst that the key allows.
+  // Unlike in a manifest, a different schema is an error. The catalog then assumes the worst case that the object key allows.
   if (schema !== FACT_SCHEMA) throw invalid('schema', String(FACT_SCHEMA), schema);
   return value;
 }
@@ -148,8 +148,7 @@ function readAcceptance(value: unknown): Acceptance {
     return without;
   }
   if (kind !== 'restore') throw invalid('restore', `nothing in an acceptance of kind ${kind}`, restore);
-  if (restore.clusterId !== clusterId)
-    throw invalid('restore.clusterId', `the cluster id ${clusterId} of the acceptance`, restore.clusterId);
+  if (restore.clusterId !== clusterId) throw invalid('restore.clusterId', `the acceptance's cluster ID ${clusterId}`, restore.clusterId);
   return acceptance;
 }
 

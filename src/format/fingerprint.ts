@@ -1,11 +1,11 @@
-/** One record and 16 bits of its hash. src/catalog/fingerprints.ts explains the use. */
+/** Identifies one record and holds 16 bits of its hash. src/catalog/fingerprints.ts explains how it is used. */
 export interface Fingerprint {
   readonly main: bigint;
   readonly sub: bigint;
   readonly digest: string;
 }
 
-/** Per manifest. */
+/** The limit applies to each manifest. */
 export const MAX_FINGERPRINTS = 48;
 
 const PATTERN = /^(\d{1,19})\.(\d{1,19}):([0-9a-f]{4})$/;

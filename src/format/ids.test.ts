@@ -7,7 +7,7 @@ const times = fc.integer({ min: 0, max: Date.UTC(9999, 11, 31) });
 const random = fc.uint8Array({ minLength: 16, maxLength: 16 });
 
 describe('ids', () => {
-  test('an id contains its time to the millisecond', () => {
+  test('an ID contains its time to the millisecond', () => {
     fc.assert(
       fc.property(times, random, (ms, bytes) => {
         const id = newId(new Date(ms), (length) => bytes.subarray(0, length));
@@ -17,7 +17,7 @@ describe('ids', () => {
     );
   });
 
-  test('ids sort as text in the order of time', () => {
+  test('IDs sort lexically in chronological order', () => {
     fc.assert(
       fc.property(times, times, (a, b) => {
         fc.pre(a !== b);
@@ -26,12 +26,12 @@ describe('ids', () => {
     );
   });
 
-  test('ten thousand ids of one millisecond are all different', () => {
+  test('ten thousand IDs from the same millisecond are practically all different', () => {
     const ids = new Set(Array.from({ length: 10_000 }, () => newId(new Date(0), randomBytes).slice(0, 26)));
-    expect(ids.size).toBeGreaterThan(9_990); // 2^30 names: a collision is a one in twenty chance, ten are not
+    expect(ids.size).toBeGreaterThan(9_990); // With 2^30 suffixes, one collision has a 1 in 20 chance, but ten do not occur.
   });
 
-  test('the example of the documentation is an id', () => {
+  test('the example in the documentation is an ID', () => {
     expect(timeOfId('20261122T100000123Z-k3f9qa')).toBe(Date.parse('2026-11-22T10:00:00.123Z'));
   });
 
@@ -42,14 +42,14 @@ describe('ids', () => {
     ['a long random part', '20261122T100000123Z-k3f9qaa'],
     ['a letter outside the alphabet', '20261122T100000123Z-k3f9ql'],
     ['upper case', '20261122T100000123Z-K3F9QA'],
-    ['another separator', '20261122T100000123Z_k3f9qa'],
+    ['a different separator', '20261122T100000123Z_k3f9qa'],
     ['a day that does not exist', '20260231T100000123Z-k3f9qa'],
     ['an hour that does not exist', '20261122T240000000Z-k3f9qa'],
     ['a month that does not exist', '20261322T100000123Z-k3f9qa'],
     ['a time before 1970', '19691231T235959999Z-k3f9qa'],
     ['no milliseconds', '20261122T100000Z-k3f9qa'],
     ['trailing text', '20261122T100000123Z-k3f9qa.db'],
-  ])('%s is not an id', (_, text) => {
+  ])('%s is not an ID', (_, text) => {
     expect(isId(text)).toBe(false);
   });
 
@@ -57,7 +57,7 @@ describe('ids', () => {
     expect(() => stampOf(new Date(ms))).toThrow(/the clock shows/);
   });
 
-  test('lineages and suffixes are recognised by their length and letters', () => {
+  test('lineages and suffixes are recognized by their length and alphabet', () => {
     expect(isLineage(newLineage(randomBytes))).toBe(true);
     expect(isLineage('0123456789abcdeu')).toBe(false);
     expect(isLineage('0123')).toBe(false);

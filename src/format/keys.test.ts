@@ -21,7 +21,7 @@ const time = new Date('2026-11-22T11:00:00.000Z');
 const timeMs = time.getTime();
 const random = seededBytes(1);
 
-describe('names of objects', () => {
+describe('object keys', () => {
   test('every key can be parsed', () => {
     expect(parseKey(dataKey('prod', id, 'none'))).toEqual({ type: 'data', cluster: 'prod', id, encryption: 'none' });
     expect(parseKey(dataKey('prod', id, 'age'))).toEqual({ type: 'data', cluster: 'prod', id, encryption: 'age' });
@@ -46,11 +46,11 @@ describe('names of objects', () => {
     });
   });
 
-  test('two checks of the same kind and millisecond get two names', () => {
+  test('two checks of the same kind and millisecond get different keys', () => {
     expect(checkKey('prod', id, time, 'verify', random)).not.toBe(checkKey('prod', id, time, 'verify', random));
   });
 
-  test('prefixes contain one backup only', () => {
+  test('a prefix matches only one backup', () => {
     expect(dataKey('prod', id, 'age').startsWith(backupPrefix('prod', id))).toBe(true);
     expect(manifestKey('prod', id, '1').startsWith(backupPrefix('prod', id))).toBe(true);
     expect(checkKey('prod', id, time, 'hold', random).startsWith(checksPrefix('prod', id))).toBe(true);
@@ -91,7 +91,7 @@ describe('names of objects', () => {
     expect(parseKey(key)).toBeUndefined();
   });
 
-  test('every key is foreign, or can be built again from its parts', () => {
+  test('every key is either foreign or can be rebuilt from its parts', () => {
     const piece = fc.constantFrom(
       'prod',
       '/',
@@ -121,7 +121,7 @@ describe('names of objects', () => {
     );
   });
 
-  test('decimals are int64, not negative, without leading zeros', () => {
+  test('decimals are non-negative int64 values without leading zeros', () => {
     expect(['0', '1', '9223372036854775807'].map(isDecimal)).toEqual([true, true, true]);
     expect(['', '00', '-1', '1e3', '9223372036854775808', '99999999999999999999'].map(isDecimal)).toEqual(Array(6).fill(false));
   });

@@ -1,16 +1,16 @@
 /**
- * Names of objects below a store's prefix, all under `<cluster>/`:
+ * Builds and parses the object keys below a store's prefix. All are under `<cluster>/`:
  *
  *     <id>.db.zst[.age]                                   the data
  *     <id>.index.zst[.age]                                its key index
- *     <id>.files.tar.zst.age                              files of the machine, always encrypted
+ *     <id>.files.tar.zst.age                              host files, always encrypted
  *     <id>.r<revision>.json                               the manifest, written last, deleted first
  *     checks/<id>/<UTC>-<kind>[-<random>].json            later facts about a backup
  *     checks/generations/<UTC>-<kind>[-<random>].json     facts about generations
  *     changes/                                            reserved
  *
- * An object whose name {@link parseKey} does not know is foreign: etcd-warden never reads, counts or
- * deletes it.
+ * An object whose key {@link parseKey} does not recognize is foreign: etcd-warden never reads, counts
+ * or deletes it.
  */
 import { newSuffix, isId, isSuffix, stampOf, timeOfStamp, type RandomBytes } from './ids.ts';
 import { ACCEPTANCE_KINDS, CHECK_KINDS, type Acceptance, type CheckKind } from './types.ts';
@@ -25,13 +25,13 @@ export type ParsedKey =
   | { readonly type: 'acceptance'; readonly cluster: string; readonly timeMs: number; readonly kind: Acceptance['kind'] }
   | { readonly type: 'changes'; readonly cluster: string };
 
-/** Name of a cluster or store: safe in paths, keys and metric labels. */
+/** The name of a cluster or store must be safe in paths, object keys and metric labels. */
 export const NAME = /^[a-z0-9][a-z0-9-]{0,39}$/;
 
 const MAX_INT64 = 2n ** 63n - 1n;
 const DECIMAL = /^(?:0|[1-9]\d{0,18})$/;
 
-/** An int64 as text, not negative, without leading zeros. */
+/** Whether the text is a non-negative int64 without leading zeros. */
 export function isDecimal(text: string): boolean {
   return DECIMAL.test(text) && BigInt(text) <= MAX_INT64;
 }
@@ -60,12 +60,12 @@ export function acceptanceKey(cluster: string, time: Date, kind: Acceptance['kin
   return `${checksPrefix(cluster, 'generations')}${stampOf(time)}-${kind}-${newSuffix(random)}.json`;
 }
 
-/** The slash keeps `prod` and `prod-2` apart. */
+/** The slash distinguishes `prod` from `prod-2`. */
 export function clusterPrefix(cluster: string): string {
   return `${cluster}/`;
 }
 
-/** Prefix of data, index, files and manifest of one backup. */
+/** Returns the common prefix of the data, index, files and manifest of one backup. */
 export function backupPrefix(cluster: string, id: string): string {
   return `${cluster}/${id}.`;
 }
@@ -74,7 +74,7 @@ export function checksPrefix(cluster: string, id: string): string {
   return `${cluster}/checks/${id}/`;
 }
 
-/** Undefined for a foreign name. */
+/** Returns undefined for a foreign object key. */
 export function parseKey(key: string): ParsedKey | undefined {
   const segments = key.split('/');
   const cluster = segments[0]!;

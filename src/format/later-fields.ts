@@ -1,15 +1,15 @@
 /**
- * Fields that the first releases do not know. Such a release leaves them out when it copies a backup, so
- * that two stores have different manifests of it.
+ * Handles manifest fields that the first releases do not know. Those releases drop the fields when they copy a backup,
+ * so two stores can have different manifests for the same backup.
  */
 import type { Manifest } from './types.ts';
 
-/** How many of them the manifest has. */
+/** Counts how many of these fields the manifest has. */
 export function countLater({ files, follows, imported, disagreement, kubernetes }: Manifest): number {
   return [files, follows, imported?.undated, disagreement?.wrong, kubernetes].filter((field) => field !== undefined).length;
 }
 
-/** Without those that the other manifest lacks. */
+/** Returns the manifest without the later fields that the other manifest lacks. */
 export function comparableWith(manifest: Manifest, other: Manifest): object {
   const { files, follows, imported, disagreement, kubernetes } = manifest;
   return {

@@ -37,7 +37,7 @@ const full = sampleManifest({
   signature: 'reserved',
 });
 
-/** The bytes of the manifest with one value replaced or removed. */
+/** Returns the bytes of the manifest with one value replaced or removed. */
 function altered(path: string, value: unknown): Buffer {
   const json = JSON.parse(encodeManifest(full).toString()) as Record<string, unknown>;
   const steps = path.split('.');
@@ -49,26 +49,26 @@ function altered(path: string, value: unknown): Buffer {
 }
 
 describe('manifest', () => {
-  test('what was written is read back, with and without the optional fields', () => {
+  test('a manifest survives a round trip, with and without the optional fields', () => {
     for (const manifest of [full, sampleManifest()]) {
       expect(decodeManifest(encodeManifest(manifest), manifestKey('prod', manifest.id, '41'))).toEqual({ kind: 'manifest', manifest });
     }
   });
 
-  test('fields are always written in the same order, whatever order they come in', () => {
+  test('fields are always written in the same order, regardless of the input order', () => {
     const shuffled = Object.fromEntries(Object.entries(full).reverse()) as unknown as Manifest;
     expect(encodeManifest(shuffled)).toEqual(encodeManifest(full));
     expect(Object.keys(JSON.parse(encodeManifest(full).toString()) as object)).toEqual(Object.keys(MANIFEST_FIELDS));
   });
 
-  test('an object under the name of another cluster, backup or revision is refused', () => {
+  test('an object under the key of a different cluster, backup or revision is rejected', () => {
     const bytes = encodeManifest(full);
     expect(() => decodeManifest(bytes, manifestKey('other', full.id, '41'))).toThrow(/the key is "other\//);
     expect(() => decodeManifest(bytes, manifestKey('prod', '20261122T090000000Z-aaaaaa', '41'))).toThrow(/the key is "prod\/20261122T09/);
     expect(() => decodeManifest(bytes, manifestKey('prod', full.id, '42'))).toThrow(/\.r42\.json/);
   });
 
-  test('a newer schema is recognised, even if no other field is valid', () => {
+  test('a newer schema is recognized, even if no other field is valid', () => {
     expect(decodeManifest(Buffer.from('{"schema":2,"id":{}}'))).toEqual({ kind: 'newer-schema', schema: 2 });
     expect(decodeManifest(Buffer.from(JSON.stringify({ schema: 3, more: 'x'.repeat(20_000) })))).toEqual({
       kind: 'newer-schema',
@@ -82,20 +82,20 @@ describe('manifest', () => {
 
   test.each([
     ['schema', 0, 'schema is 0, expected 1 or more'],
-    ['schema', '1', 'schema is "1", expected a whole number'],
+    ['schema', '1', 'schema is "1", expected a non-negative integer'],
     ['tool', undefined, 'tool is missing'],
-    ['id', '20260231T100000123Z-k3f9qa', 'the id of a backup'],
+    ['id', '20260231T100000123Z-k3f9qa', 'a backup ID'],
     ['cluster', '../etc', 'cluster is "../etc", expected a name'],
     ['time', '2026-11-22T10:00:00Z', 'expected a time such as'],
     ['time', '+012026-11-22T10:00:00.123Z', 'expected a time such as'],
     ['time', '2026-99-22T10:00:00.123Z', 'expected a time such as'],
-    ['time', '2026-11-22T10:00:00.124Z', `expected the time in the id ${full.id}`],
+    ['time', '2026-11-22T10:00:00.124Z', `expected the time in the ID ${full.id}`],
     ['label', 'two\nlines', 'label is "two\\nlines", expected one line'],
     ['label', '\u001b[2J', 'expected one line'],
     ['label', '\u009b2J', 'label is "?2J", expected one line'],
     ['label', 'x'.repeat(TEXT_LENGTH + 1), 'xxx..., expected one line'],
-    ['clusterId', 'CDF8', 'clusterId is "CDF8", expected a 64-bit id'],
-    ['clusterId', '0cdf', '64-bit id as lower-case hex without padding'],
+    ['clusterId', 'CDF8', 'clusterId is "CDF8", expected a 64-bit ID'],
+    ['clusterId', '0cdf', '64-bit ID as lower-case hex without padding'],
     ['lineage', 'short', '16 lower-case base32'],
     ['parent', '', 'parent is ""'],
     ['member', null, 'member is null, expected an object'],
@@ -105,7 +105,7 @@ describe('manifest', () => {
     ['revision', '9223372036854775808', 'expected a 64-bit number'],
     ['marks', {}, 'marks is an object, expected a list of at most 4'],
     ['marks', [{}], 'marks[0].time is missing'],
-    ['plain.bytes', -1, 'plain.bytes is -1, expected a whole number'],
+    ['plain.bytes', -1, 'plain.bytes is -1, expected a non-negative integer'],
     ['plain.bytes', 0.5, 'plain.bytes is 0.5'],
     ['plain.bytes', 2 ** 53, 'plain.bytes is 9007199254740992'],
     ['plain.sha256', 'A'.repeat(64), 'a SHA-256'],
@@ -115,7 +115,7 @@ describe('manifest', () => {
     ['proof.members', Array(17).fill('m'), 'a list of at most 16'],
     ['stores', [], 'stores is a list of 0, expected at least one store'],
     ['warnings', true, 'warnings is true'],
-  ])('a wrong %s (%j) is refused with the expected form', (path, value, sentence) => {
+  ])('an invalid %s (%j) is rejected, and the error states the expected form', (path, value, sentence) => {
     const bytes = altered(path, value);
     let message = '';
     try {
@@ -137,21 +137,21 @@ describe('manifest', () => {
     ['a byte order mark', '\ufeff{}'],
     ['a list', '[]'],
     ['a number', '1'],
-  ])('%s is refused', (_, body) => {
+  ])('%s is rejected', (_, body) => {
     expect(() => decodeManifest(Buffer.from(body))).toThrow(WardenError);
   });
 
-  test('bytes that are not UTF-8 are refused', () => {
-    expect(() => decodeManifest(Buffer.from([0x22, 0xff, 0x22]))).toThrow(/3 bytes that are not JSON/);
+  test('bytes that are not UTF-8 are rejected', () => {
+    expect(() => decodeManifest(Buffer.from([0x22, 0xff, 0x22]))).toThrow(/\(3 bytes\) is not valid JSON/);
   });
 
-  test('a manifest of more than 8 KiB is refused', () => {
+  test('a manifest of more than 8 KiB is rejected', () => {
     expect(() => decodeManifest(Buffer.concat([encodeManifest(full), Buffer.alloc(MANIFEST_MAX_BYTES, 0x20)]))).toThrow(
       /expected at most 8192 bytes/,
     );
   });
 
-  test('any bytes cause only the documented error', () => {
+  test('arbitrary bytes cause only the documented error', () => {
     const good = encodeManifest(full);
     fc.assert(
       fc.property(fc.nat(good.length - 1), fc.nat(255), fc.nat(good.length), (at, byte, length) => {
@@ -172,8 +172,8 @@ describe('manifest', () => {
 });
 
 describe('writing a manifest', () => {
-  test('a manifest with any texts can be read', () => {
-    // Not fc.string, whose set-up for any characters takes a second.
+  test('a manifest with arbitrary strings can be read back', () => {
+    // fc.string is avoided, because its setup for arbitrary characters takes a second.
     const anyText = fc.uint16Array({ maxLength: 600 }).map((units) => String.fromCharCode(...units));
     fc.assert(
       fc.property(anyText, anyText, fc.array(anyText, { maxLength: 20 }), (label, name, warnings) => {
@@ -198,17 +198,17 @@ describe('writing a manifest', () => {
     expect(written.length).toBeGreaterThan(3);
   });
 
-  test('a text is never cut in the middle of a character', () => {
+  test('a string is never truncated in the middle of a character', () => {
     const read = decodeManifest(encodeManifest({ ...full, label: `${'x'.repeat(TEXT_LENGTH - 4)}😀😀😀😀` }));
     expect(read).toMatchObject({ manifest: { label: `${'x'.repeat(TEXT_LENGTH - 4)}...` } });
   });
 
   test('an invalid object is not written', () => {
     expect(() => encodeManifest({ ...full, revision: '-1' })).toThrow(/revision is "-1"/);
-    expect(() => encodeManifest({ ...full, time: '2026-11-22T10:00:00.000Z' })).toThrow(/the time in the id/);
+    expect(() => encodeManifest({ ...full, time: '2026-11-22T10:00:00.000Z' })).toThrow(/the time in the ID/);
   });
 
-  test('the paths of stored files give way before a backup fails', () => {
+  test('the paths of stored files are dropped rather than failing the backup', () => {
     const long = '漢'.repeat(TEXT_LENGTH);
     const paths = Array.from({ length: MAX_FILE_PATHS }, (_, index) => `/${'漢'.repeat(100)}${index}`);
     const body = encodeManifest({ ...full, label: long, suspect: long, signature: long, files: { ...full.files!, paths } });

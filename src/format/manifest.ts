@@ -1,6 +1,6 @@
 /**
- * The manifest describes a backup as it was taken, and never changes. The field tables define how it is
- * read and written, and the table in docs/formats.md.
+ * The manifest describes a backup as it was taken, and is immutable. The field tables define how it is read and
+ * written, and what the table in docs/formats.md lists.
  */
 import { WardenError } from '../errors.ts';
 import { MAX_FINGERPRINTS } from './fingerprint.ts';
@@ -43,17 +43,17 @@ import {
 
 export const MANIFEST_MAX_BYTES = 8192;
 
-/** Manifests of a newer schema may be longer. This much is read to recognise them. */
+/** Manifests with a newer schema may be longer. Up to this many bytes are read to recognize them. */
 export const MANIFEST_READ_BYTES = 65_536;
 
 const MAX_STORES = 16;
 const MAX_WARNINGS = 16;
 const MAX_MEMBERS = 16;
-/** Of the histories that came before. */
+/** The maximum number of earlier lineages in `follows`. */
 export const MAX_FOLLOWED = 8;
 export const MAX_FILE_PATHS = 16;
 export const MAX_NEEDED_KEYS = 8;
-/** Of keys with the same name. */
+/** The maximum number of recorded positions for encryption keys that share a name. */
 export const MAX_PLACES = 8;
 export const MAX_COMPARED_FILES = 4;
 
@@ -174,8 +174,8 @@ export const MANIFEST_FIELDS: Fields<Manifest> = {
 const readFields = record<Manifest>(MANIFEST_FIELDS);
 
 /**
- * Shortens texts from outside, such as warnings: a badly worded error must not make a backup fail.
- * @param signer without it, a signature that the manifest has already stays
+ * Truncates external text, such as warnings, so that an overlong error message cannot make a backup fail.
+ * @param signer if omitted, the manifest keeps any signature that it already has
  * @throws WardenError `manifest-invalid`, `manifest-too-long`
  */
 export function encodeManifest(manifest: Manifest, signer?: Signer): Buffer {
@@ -185,7 +185,7 @@ export function encodeManifest(manifest: Manifest, signer?: Signer): Buffer {
   for (let kept = tidy.warnings.length - 1; bytes.length > MANIFEST_MAX_BYTES && kept >= 0; kept -= 1) {
     bytes = serialized({ ...tidy, warnings: firstOf(tidy.warnings, kept) });
   }
-  // The files themselves name their paths too.
+  // The paths can be dropped, because the file archive also contains them.
   if (bytes.length > MANIFEST_MAX_BYTES && tidy.files !== undefined)
     bytes = serialized({ ...tidy, warnings: firstOf(tidy.warnings, 0), files: { ...tidy.files, paths: [] } });
   if (bytes.length > MANIFEST_MAX_BYTES && tidy.kubernetes !== undefined) {
@@ -195,7 +195,7 @@ export function encodeManifest(manifest: Manifest, signer?: Signer): Buffer {
   if (bytes.length > MANIFEST_MAX_BYTES) {
     throw new WardenError(
       'manifest-too-long',
-      `the manifest of ${manifest.id} would have ${bytes.length} bytes, at most ${MANIFEST_MAX_BYTES} are allowed`,
+      `the manifest of ${manifest.id} would have ${bytes.length} bytes, but at most ${MANIFEST_MAX_BYTES} are allowed`,
       { hint: 'shorten the label, or the names of members and endpoints' },
     );
   }
@@ -203,8 +203,8 @@ export function encodeManifest(manifest: Manifest, signer?: Signer): Buffer {
 }
 
 /**
- * @param key must belong to this manifest: a copied or renamed manifest is refused
- * @throws WardenError `manifest-invalid` and no other error, whatever the bytes are
+ * @param key the object key, which must belong to this manifest: a copied or renamed manifest is rejected
+ * @throws WardenError `manifest-invalid` and no other error, for any input
  */
 export function decodeManifest(bytes: Uint8Array, key?: string): DecodedManifest {
   const value = parseJson(bytes);
@@ -223,11 +223,11 @@ export function parseJson(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes));
   } catch (cause) {
-    throw new WardenError('manifest-invalid', `the object has ${bytes.length} bytes that are not JSON`, { cause });
+    throw new WardenError('manifest-invalid', `the object (${bytes.length} bytes) is not valid JSON`, { cause });
   }
 }
 
-/** Indented, because people read these objects in an emergency. */
+/** The JSON is indented, because operators read these objects in an emergency. */
 export function serialized(value: object): Buffer {
   return Buffer.from(`${JSON.stringify(value, undefined, 2)}\n`);
 }
@@ -242,12 +242,12 @@ export function tidyText(value: string): string {
 
 function readManifest(value: unknown): Manifest {
   const manifest = readFields(value, '');
-  if (Date.parse(manifest.time) !== timeOfId(manifest.id)) throw invalid('time', `the time in the id ${manifest.id}`, manifest.time);
+  if (Date.parse(manifest.time) !== timeOfId(manifest.id)) throw invalid('time', `the time in the ID ${manifest.id}`, manifest.time);
   if (manifest.stores.length === 0) throw invalid('stores', 'at least one store', manifest.stores);
   return manifest;
 }
 
-/** Tidies every text in `value`. */
+/** Sanitizes every string in `value`. */
 function tidied(value: unknown): unknown {
   if (typeof value === 'string') return tidyText(value);
   if (Array.isArray(value)) return value.map(tidied);
@@ -258,5 +258,5 @@ function tidied(value: unknown): unknown {
 function firstOf(warnings: Manifest['warnings'], count: number): Manifest['warnings'] {
   const left = warnings.length - count;
   if (left <= 0) return warnings;
-  return [...warnings.slice(0, count), { code: 'more-warnings', message: `the log of this backup has ${left} more` }];
+  return [...warnings.slice(0, count), { code: 'more-warnings', message: `the log of this backup has ${left} more warnings` }];
 }

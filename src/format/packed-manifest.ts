@@ -1,20 +1,20 @@
-/** A manifest as a field of a hold: short enough for the limit of a check, and the same bytes when unpacked. */
+/** Packs a manifest into a field of a hold. The result fits the size limit of a check, and unpacks to the same bytes. */
 import { deflateSync, inflateSync } from 'node:zlib';
 import { WardenError } from '../errors.ts';
 import { FACT_MAX_BYTES } from './facts.ts';
 import { decodeManifest, MANIFEST_MAX_BYTES } from './manifest.ts';
 import type { Manifest } from './types.ts';
 
-/** For the other fields of the hold, and a long reason in a script that needs several bytes a character. */
+/** Reserves space for the other fields of the hold, including a long reason in multibyte characters. */
 const REST_BYTES = 1800;
 
-/** @returns undefined if it is too long, for example because of many warnings */
+/** @returns undefined if the result is too long, for example because of many warnings */
 export function packManifest(bytes: Uint8Array): string | undefined {
   const text = deflateSync(bytes, { level: 9 }).toString('base64');
   return text.length > FACT_MAX_BYTES - REST_BYTES ? undefined : text;
 }
 
-/** @throws WardenError `manifest-invalid`, whatever the text is */
+/** @throws WardenError `manifest-invalid` and no other error, for any input */
 export function unpackManifest(text: string): { readonly manifest: Manifest; readonly bytes: Buffer } {
   let bytes: Buffer;
   try {

@@ -1,10 +1,10 @@
 import type { Proof } from './types.ts';
 
 /**
- * Whether the members' HashKV can be compared with a hash of the file. The file must have the same
- * revision, and everything that the members hashed. Members were asked after the file was taken, so
- * they can only have compacted more.
- * @param file `compactRevision` is 0n when the file was never compacted
+ * Whether the members' HashKV can be compared with a hash of the snapshot file. The file must have the same revision,
+ * and must contain everything that the members hashed. The members were queried after the snapshot was taken, so they
+ * can only have compacted further.
+ * @param file `compactRevision` is 0n if the file was never compacted
  */
 export function isComparable(
   { revision, compactRevision }: Pick<Proof, 'revision' | 'compactRevision'>,

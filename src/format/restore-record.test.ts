@@ -6,8 +6,8 @@ import { decodeRestoreRecord, encodeRestoreRecord, RESTORE_RECORD_MAX_BYTES, typ
 
 const whole = sampleRestore({ filtered: true });
 
-describe('the record of a restore', () => {
-  test('what was written is read back, with and without optional fields', () => {
+describe('the restore record', () => {
+  test('a record survives a round trip, with and without optional fields', () => {
     const least = sampleRestore({
       source: { databaseSha256: 'c'.repeat(64) },
       raisedFrom: undefined,
@@ -19,7 +19,7 @@ describe('the record of a restore', () => {
     }
   });
 
-  test('people can read it: one field a line, and ids that may exceed 2^53 as text', () => {
+  test('is human-readable: one field per line, and IDs that may exceed 2^53 as strings', () => {
     expect(encodeRestoreRecord(whole).toString()).toMatch(/^\{\n {2}"schema": 1,\n {2}"tool"[^]*"id": "ffffffffffffffff"[^]*\}\n$/);
   });
 
@@ -56,7 +56,7 @@ describe('the record of a restore', () => {
     [{ members: [{ ...whole.members[0], peerUrls: [] }] }, 'members[0].peerUrls is a list of 0'],
     [{ revision: '1.5' }, 'revision is "1.5"'],
     [{ compactRevision: '1000000042' }, 'expected at most the revision 1000000041'],
-    [{ hash: 2 ** 32 }, 'expected a HashKV of 32 bits'],
+    [{ hash: 2 ** 32 }, 'expected a 32-bit HashKV'],
     [{ filtered: false }, 'filtered is false'],
     [{ builder: 'hand' }, 'builder is "hand"'],
     [
@@ -64,7 +64,7 @@ describe('the record of a restore', () => {
       'expected backup, cluster and lineage, or none of them',
     ],
     [{ token: 'two\nlines' }, 'token is "two\\nlines"'],
-  ])('%j is refused', (fields, sentence) => {
+  ])('%j is rejected', (fields, sentence) => {
     expect(() => decodeRestoreRecord(json({ ...whole, ...fields }))).toThrow(sentence);
   });
 
@@ -79,7 +79,7 @@ describe('the record of a restore', () => {
     expect(() => decodeRestoreRecord(Buffer.alloc(2 ** 20, 0x20))).toThrow(/at most 8192/);
   });
 
-  test('any bytes cause only the documented errors', () => {
+  test('arbitrary bytes cause only the documented errors', () => {
     const hostile = fc.oneof(
       fc.tuple(fc.constantFrom(...Object.keys(whole)), fc.jsonValue()).map(([name, value]) => json({ ...whole, [name]: value })),
       fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes)),

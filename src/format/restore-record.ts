@@ -1,7 +1,7 @@
 /**
  * Describes a restored cluster for `restore --check` and for the catalog. `restore` writes the record
  * as `NAME.restore.json` beside the data directory, and into an acceptance in the stores. It contains
- * no names of keys.
+ * no key names.
  */
 import { WardenError } from '../errors.ts';
 import { parseJson, serialized } from './manifest.ts';
@@ -35,7 +35,7 @@ export const RESTORE_RECORD_SCHEMA = 1;
 /** Five members with several peer URLs each need a quarter of this. */
 export const RESTORE_RECORD_MAX_BYTES = 8192;
 
-/** etcd recommends at most 7. */
+/** etcd recommends at most 7 members. */
 const MAX_MEMBERS = 16;
 const MAX_PEER_URLS = 16;
 
@@ -75,7 +75,7 @@ export function encodeRestoreRecord(restore: RestoreRecord): Buffer {
   if (bytes.length > RESTORE_RECORD_MAX_BYTES)
     throw new WardenError(
       'manifest-too-long',
-      `the record of this restore would have ${bytes.length} bytes, at most ${RESTORE_RECORD_MAX_BYTES} are allowed`,
+      `the restore record would have ${bytes.length} bytes, but at most ${RESTORE_RECORD_MAX_BYTES} are allowed`,
       { hint: 'shorten the token, or the names and peer URLs of members' },
     );
   return bytes;
@@ -105,7 +105,7 @@ function readRecord(value: unknown, path: string): RestoreRecord {
   const unreachable = members.findIndex(({ peerUrls }) => peerUrls.length === 0);
   if (unreachable >= 0) throw invalid(at(`members[${unreachable}].peerUrls`), 'at least one peer URL', []);
   if (BigInt(compactRevision) > BigInt(revision)) throw invalid(at('compactRevision'), `at most the revision ${revision}`, compactRevision);
-  if (hash > 0xffff_ffff) throw invalid(at('hash'), 'a HashKV of 32 bits', hash);
+  if (hash > 0xffff_ffff) throw invalid(at('hash'), 'a 32-bit HashKV', hash);
   if ((source.backup === undefined) !== (source.cluster === undefined) || (source.backup === undefined) !== (source.lineage === undefined))
     throw invalid(at('source'), 'backup, cluster and lineage, or none of them', source);
   return restore;

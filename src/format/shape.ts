@@ -19,7 +19,7 @@ export type Fields<T> = {
   readonly [K in keyof T]-?: undefined extends T[K] ? OptionalField<NonNullable<T[K]>> : Reader<T[K]>;
 };
 
-/** Long enough for a sentence, and short enough that a manifest can hold many texts. */
+/** The limit is long enough for a sentence, and short enough that a manifest can hold many strings. */
 export const TEXT_LENGTH = 400;
 
 export function optional<T>(reader: Reader<T>): OptionalField<T> {
@@ -70,14 +70,14 @@ export function onlyTrue(value: unknown, path: string): true {
 
 /** Numbers that may exceed 2^53 are a {@link decimal} instead. */
 export function integer(value: unknown, path: string): number {
-  if (!Number.isSafeInteger(value) || (value as number) < 0) throw invalid(path, 'a whole number, not negative', value);
+  if (!Number.isSafeInteger(value) || (value as number) < 0) throw invalid(path, 'a non-negative integer', value);
   return value as number;
 }
 
-/** One line without control characters, because terminals print these texts. */
+/** Accepts one line without control characters, because these strings are printed to terminals. */
 export const text = matching(/^[^\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]*$/u, `one line of at most ${TEXT_LENGTH} printable characters`);
 
-/** Bytes as base64. The limit of the whole object also limits them. */
+/** Reads bytes as base64. Their length is bounded by the size limit of the enclosing object. */
 export function packed(value: unknown, path: string): string {
   if (typeof value !== 'string' || !/^[A-Za-z0-9+/]+={0,2}$/.test(value)) throw invalid(path, 'base64', value);
   return value;
@@ -86,15 +86,15 @@ export function packed(value: unknown, path: string): string {
 export const decimal = satisfying(isDecimal, 'a 64-bit number as a decimal string');
 /** HashKV reports `-1` for a member that never compacted. */
 export const compactDecimal = satisfying((value) => value === '-1' || isDecimal(value), 'a 64-bit number as a decimal string, or -1');
-export const hexId = matching(/^(?:0|[1-9a-f][0-9a-f]{0,15})$/, 'a 64-bit id as lower-case hex without padding');
+export const hexId = matching(/^(?:0|[1-9a-f][0-9a-f]{0,15})$/, 'a 64-bit ID as lower-case hex without padding');
 export const sha256 = matching(/^[0-9a-f]{64}$/, 'a SHA-256 as 64 lower-case hex digits');
 export const crc32 = matching(/^[0-9a-f]{8}$/, 'a CRC32 as 8 lower-case hex digits');
 export const fingerprint = satisfying((value) => parseFingerprint(value) !== undefined, 'a fingerprint such as 41.0:09af');
 export const name = matching(NAME, 'a name of a-z, 0-9 and -, at most 40 characters');
-export const id = satisfying(isId, 'the id of a backup, such as 20261122T100000123Z-k3f9qa');
+export const id = satisfying(isId, 'a backup ID, such as 20261122T100000123Z-k3f9qa');
 export const lineage = satisfying(isLineage, '16 lower-case base32 characters');
 
-/** Only the format of `Date.toISOString`. */
+/** Accepts only the format of `Date.toISOString`. */
 export const time = satisfying(
   (value) => /^\d{4}-.*Z$/.test(value) && !Number.isNaN(Date.parse(value)) && new Date(value).toISOString() === value,
   'a time such as 2026-11-22T10:00:00.123Z',

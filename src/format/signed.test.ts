@@ -16,20 +16,20 @@ describe('a signed manifest', () => {
     expect(signerOfJson(encodeManifest(manifest))).toBeUndefined();
   });
 
-  test('stays signed when a program writes it again, and when a later one adds fields', () => {
+  test('stays signed when it is decoded and encoded again', () => {
     const read = decodeManifest(signed);
     if (read.kind !== 'manifest') throw new Error('unreadable');
     expect(encodeManifest(read.manifest)).toEqual(signed);
   });
 
-  test('has room for its signature, however long its warnings are', () => {
+  test('has space for its signature, however long its warnings are', () => {
     const warnings = Array.from({ length: 16 }, (_, index) => ({ code: `code-${index}`, message: 'ü'.repeat(390) }));
     const long = encodeManifest({ ...manifest, warnings }, ours);
     expect(long.length).toBeLessThanOrEqual(MANIFEST_MAX_BYTES);
     expect(signerOfJson(long)).toBe(ours.publicKey);
   });
 
-  test('does not survive any change, also none in the line of the signature', () => {
+  test('is invalidated by any change, including a change to the signature line', () => {
     const text = signed.toString();
     const edits: [string | RegExp, string][] = [
       ['"cluster": "prod"', '"cluster": "test"'],

@@ -5,15 +5,15 @@
 import { createHash } from 'node:crypto';
 import { signedBy, type Signer } from './sshsig.ts';
 
-/** Only this line may be left out. Anything else in it would be unsigned content. */
+/** Only this exact line may be excluded. Anything else on the line would be unsigned content. */
 const LINE = /^ {2}"signature": "([A-Za-z0-9+/=]+)",?\n/m;
 
-/** As long as every signature, so that the length of the object does not change. */
+/** The placeholder has the length of a signature, so signing does not change the size of the object. */
 const PLACEHOLDER = 'A'.repeat(244);
 
 /** @param encode serializes the object with this signature */
 export function signJson(encode: (signature: string) => Buffer, signer: Signer): Buffer {
-  // Latin-1 keeps every byte as it is.
+  // Latin-1 preserves every byte.
   const draft = encode(PLACEHOLDER).toString('latin1');
   return Buffer.from(draft.replace(`"${PLACEHOLDER}"`, `"${signer.sign(digestOf(draft))}"`), 'latin1');
 }

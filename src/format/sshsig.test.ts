@@ -5,12 +5,12 @@ import { signedBy } from './sshsig.ts';
 
 const digest = createHash('sha512').update('hello\n').digest();
 
-test('a signature has the same bytes as one of ssh-keygen', () => {
+test('a signature is byte-identical to that of ssh-keygen', () => {
   expect(ours.sign(digest)).toBe(SIGNATURE);
   expect(signedBy(SIGNATURE, digest)).toBe(OPENSSH_PUBLIC);
 });
 
-test('a signature for another purpose or another text does not count, and neither does a damaged one', () => {
+test('a signature is rejected if it is damaged, or is for a different namespace or message', () => {
   expect(signedBy(FILE_SIGNATURE, digest)).toBeUndefined();
   expect(signedBy(SIGNATURE, createHash('sha512').update('hallo\n').digest())).toBeUndefined();
   const bytes = Buffer.from(SIGNATURE, 'base64');

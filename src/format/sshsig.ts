@@ -1,22 +1,22 @@
 /**
  * Signatures in the format of `ssh-keygen -Y sign` (OpenSSH's PROTOCOL.sshsig), always with ed25519 and
- * SHA-512. The base64 text without its armour fits into one line of JSON.
+ * SHA-512. The base64 text without its armor fits on one line of JSON.
  */
 import { createPublicKey, sign, verify, type KeyObject } from 'node:crypto';
 import { ED25519, publicKeyLine, RAW_KEY_LENGTH, SPKI_PREFIX, sshNumber, sshStrings } from '../ssh-fields.ts';
 
-/** Keeps these signatures apart from those that the same key makes for other purposes. */
+/** Distinguishes these signatures from signatures that the same key makes for other purposes. */
 export const NAMESPACE = 'etcd-warden';
 
 const HASH = 'sha512';
 const MAGIC = Buffer.from('SSHSIG');
 const VERSION = 1;
 const VALUE_LENGTH = 64;
-/** Where the raw public key begins: after magic, version, and the lengths of the key and of its type. */
+/** The offset of the raw public key, after the magic, the version, and the lengths of the key and its type. */
 const RAW_KEY_AT = MAGIC.length + 3 * 4 + ED25519.length + 4;
 
 export interface Signer {
-  /** `ssh-ed25519 AAAA…` */
+  /** The public key in the form `ssh-ed25519 AAAA…`. */
   readonly publicKey: string;
   /** @param digest SHA-512 of the message */
   sign(digest: Buffer): string;
@@ -35,7 +35,7 @@ let last: { readonly line: string; readonly key: KeyObject } | undefined;
 
 /**
  * @param digest SHA-512 of the message
- * @returns the public key that made the signature; undefined if it does not fit, or is no such signature
+ * @returns the public key that made the signature; undefined if the signature does not match or is malformed
  */
 export function signedBy(signature: string, digest: Buffer): string | undefined {
   const bytes = Buffer.from(signature, 'base64');
@@ -44,7 +44,7 @@ export function signedBy(signature: string, digest: Buffer): string | undefined 
   // All other bytes are the same in every signature of this kind.
   if (raw.length !== RAW_KEY_LENGTH || !encode(raw, value).equals(bytes)) return undefined;
   const line = publicKeyLine(raw);
-  // A store has thousands of signatures of the same key.
+  // The last key is cached, because a store has thousands of signatures by the same key.
   if (last?.line !== line) last = { line, key: createPublicKey({ key: Buffer.concat([SPKI_PREFIX, raw]), format: 'der', type: 'spki' }) };
   return verify(null, signedBytes(digest), last.key, value) ? line : undefined;
 }

@@ -1,39 +1,36 @@
 /**
- * Objects that are stored as JSON. Numbers that may exceed 2^53 are decimal strings. Ids of members and
- * clusters are hex without padding, as in etcdctl. Times are RFC 3339 in UTC with milliseconds.
+ * Types of the objects that are stored as JSON. Numbers that may exceed 2^53 are decimal strings. Member and cluster
+ * IDs are hex without padding, as in etcdctl. Times are RFC 3339 in UTC with milliseconds.
  */
 
 /** Readers list backups with a newer schema, but never prune them. */
 export const MANIFEST_SCHEMA = 1;
 
-/** The revision that a member reported at this time, before or after the stream. */
+/** The revision that a member reported at this time, before or after the snapshot stream. */
 export interface RevisionMark {
   readonly time: string;
   readonly revision: string;
 }
 
-/** HashKV as members computed it. */
+/** The HashKV that the members computed. */
 export interface Proof {
-  /** Members hashed the state at this revision. */
+  /** The members hashed the state at this revision. */
   readonly revision: string;
-  /** Compact revision of the members, on which the hash depends; `-1`: never compacted. */
+  /** The members' compact revision, on which the hash depends. It is `-1` if they never compacted. */
   readonly compactRevision: string;
   readonly hash: number;
-  /** Names of the members that agree with the file. */
+  /** The names of the members whose hash matches the file. */
   readonly members: readonly string[];
-  /**
-   * The slowest answer, ms. The member applied no writes meanwhile. With `bytes`, it predicts the next
-   * one.
-   */
+  /** The slowest response time. The member applied no writes during that time. Together with `bytes`, it predicts the next write stall. */
   readonly tookMs?: number;
-  /** Size of the data that the slowest member read. */
+  /** The size of the data that the slowest member read. */
   readonly bytes?: number;
 }
 
 /**
- * How a backup relates to the earlier ones. `first`: there are none. `same`: old records are equal.
- * `assumed`: earlier backups hold nothing to compare, but ids, revision and raft term fit. `unknown`:
- * none of the old records is left. `other`: this backup opened a generation.
+ * How a backup relates to earlier backups. `first`: there are none. `same`: old records match. `assumed`: earlier
+ * backups have nothing to compare, but the IDs, revision and raft term are consistent. `unknown`: none of the old
+ * records is left. `other`: this backup started a generation.
  */
 export const HISTORY_RELATIONS = ['first', 'same', 'assumed', 'unknown', 'other'] as const;
 
@@ -41,21 +38,21 @@ export type HistoryRelation = (typeof HISTORY_RELATIONS)[number];
 
 export interface Manifest {
   readonly schema: number;
-  /** `etcd-warden <version>`. */
+  /** The writer, as `etcd-warden <version>`. */
   readonly tool: string;
   readonly id: string;
   readonly cluster: string;
-  /** Start of the backup. */
+  /** The start time of the backup. */
   readonly time: string;
   readonly label?: string;
-  /** Before and after the stream; `0` for an imported backup, whose cluster is unknown. */
+  /** The cluster ID before and after the snapshot stream. It is `0` for an imported backup, whose cluster is unknown. */
   readonly clusterId: string;
   readonly clusterIdAtEnd: string;
-  /** 16 random base32 characters for each history. A new lineage opens a new generation. */
+  /** 16 random base32 characters that identify a history. A new lineage starts a new generation. */
   readonly lineage: string;
-  /** Previous backup of the same lineage. */
+  /** The previous backup in the same lineage. */
   readonly parent?: string;
-  /** Earlier lineages of the cluster, the latest first. */
+  /** The earlier lineages of the cluster, newest first. */
   readonly follows?: readonly string[];
   /** The member that sent the snapshot; absent for an imported backup. */
   readonly member?: {
@@ -67,7 +64,7 @@ export interface Manifest {
   readonly etcdVersion: string;
   readonly storageVersion?: string;
   readonly raftTerm: string;
-  /** Read from the file, not reported by the member. */
+  /** The revision is read from the file, not reported by the member. */
   readonly revision: string;
   readonly compactRevision: string;
   readonly marks: readonly RevisionMark[];
@@ -85,106 +82,104 @@ export interface Manifest {
   readonly proof?: Proof;
   /** Why there is no proof. */
   readonly unproved?: { readonly code: string; readonly reason: string };
-  /** Members that differed from the file in two comparisons, while another member agreed with it. */
+  /** Members that differed from the file in two comparisons, while another member matched it. */
   readonly disagreement?: {
     readonly members: readonly string[];
     readonly reason: string;
-    /** Members whose data is not that of most voters. Absent if there was no majority, and in old manifests. */
+    /** Members whose data differs from the majority's. Absent if there was no majority, and in old manifests. */
     readonly wrong?: readonly { readonly id?: string; readonly name: string }[];
   };
-  /** For comparison with the next backup. Absent in imported backups and in old ones. */
+  /** Used for comparison with the next backup. Absent in imported backups and in old manifests. */
   readonly history?: {
     readonly relation: HistoryRelation;
-    /** Index of the last raft entry in the snapshot. */
+    /** The index of the last raft entry in the snapshot. */
     readonly raftIndex: string;
-    /** Fingerprints of some records: src/catalog/fingerprints.ts. */
+    /** Fingerprints of sampled records. See src/catalog/fingerprints.ts. */
     readonly records: readonly string[];
   };
   readonly timings: { readonly streamMs: number; readonly totalMs: number };
   /** Names of the intended stores. */
   readonly stores: readonly string[];
   readonly warnings: readonly { readonly code: string; readonly message: string }[];
-  /** The file of another tool from which the backup was imported. */
+  /** The snapshot file, written by another tool, from which the backup was imported. */
   readonly imported?: {
-    /** Without its folder. */
+    /** The file name without its directory. */
     readonly name: string;
     readonly sha256: string;
     readonly modified: string;
-    /** Number of members that the file names. */
+    /** The number of members listed in the file. */
     readonly members: number;
-    /** Neither a name nor the file told when the snapshot was taken. `time` only makes the id unique. */
+    /** Neither the name nor the file showed when the snapshot was taken. `time` only makes the ID unique. */
     readonly undated?: true;
   };
-  /** Files of the machine that took the backup, in an object of their own. */
+  /** Files from the host that took the backup, stored in a separate object. */
   readonly files?: StoredFiles;
-  /** What an API server of Kubernetes needs besides the snapshot. */
+  /** What a Kubernetes API server needs in addition to the snapshot. */
   readonly kubernetes?: KubernetesNeeds;
-  /** Why the content is doubtful, such as a CORRUPT alarm during the backup. */
+  /** Why the content is suspect, such as a CORRUPT alarm during the backup. */
   readonly suspect?: string;
   /** See src/format/signed.ts. */
   readonly signature?: string;
 }
 
 export interface StoredFiles {
-  /** Name of the machine. */
   readonly host: string;
-  /** As configured. Very many are cut. */
+  /** The paths as configured. A very long list is truncated. */
   readonly paths: readonly string[];
-  /** Number of files, folders and links. */
+  /** The number of files, directories and links. */
   readonly count: number;
-  /** Content of the files. */
+  /** The total size of the files' content. */
   readonly plainBytes: number;
-  /** The stored object: an encrypted and compressed tar archive. */
+  /** The size of the stored object, which is a compressed and encrypted tar archive. */
   readonly bytes: number;
   readonly sha256: string;
   readonly crc32: string;
-  /** Names of the intended stores; absent if they are those of the backup. */
+  /** The names of the intended stores. Absent if they are the same as the backup's. */
   readonly stores?: readonly string[];
 }
 
 export interface KubernetesNeeds {
-  /** The encryption configuration of the API server that was tried on the data. */
+  /** The API server's encryption configuration that was tested against the data. */
   readonly configuration?: {
-    /** Name of the machine. */
     readonly host: string;
     readonly path: string;
-    /** `yes`: the files that are stored with the backup have it. */
+    /** `yes` if the configuration is among the files that are stored with the backup. */
     readonly stored: 'yes' | 'no';
   };
-  /** Why no configuration was tried. */
+  /** Why no configuration was tested. */
   readonly untried?: string;
-  /** What the values in the snapshot need to be read. Unreadable ones come first. */
+  /** The encryption keys needed to read the values in the snapshot. Entries with unreadable values come first. */
   readonly keys?: readonly NeededKey[];
-  /** Stored files, compared with the data. */
+  /** The stored files that were compared with the data. */
   readonly files?: readonly ComparedFile[];
 }
 
-/** Values of a resource that name the same key. */
+/** The values of a resource that refer to the same encryption key. */
 export interface NeededKey {
-  /** As in the encryption configuration: `secrets`, `deployments.apps`. */
+  /** The resource as written in the encryption configuration, such as `secrets` or `deployments.apps`. */
   readonly resource: string;
   /** `aescbc`, `aesgcm`, `secretbox`, `kms v1`, `kms v2`; `identity` for values that are not encrypted. */
   readonly provider: string;
-  /** Name of the key, or of the plugin of KMS. */
+  /** The name of the encryption key, or of the KMS plugin. */
   readonly key?: string;
-  /** The key in the KMS (v2). */
+  /** The key ID in the KMS (v2 only). */
   readonly keyId?: string;
   readonly values: number;
-  /** So many of them were decrypted. Absent: none could be tried. */
+  /** The number of values for which decryption was attempted. Absent if none could be attempted. */
   readonly tried?: number;
   readonly unreadable?: number;
-  /** `missing`: the configuration has no such key for this resource. `wrong`: it has another key with this name. */
+  /** `missing`: the configuration has no such key for this resource. `wrong`: it has a different key with this name. */
   readonly fault?: 'missing' | 'wrong';
-  /** The API server encrypts new values with another key. */
+  /** The API server encrypts new values with a different key. */
   readonly old?: true;
-  /** If several keys have this name: which of them are needed, counted from 1. */
+  /** If several keys have this name, the 1-based positions of those that are needed. */
   readonly places?: readonly number[];
 }
 
 export interface ComparedFile {
   readonly path: string;
   readonly what: 'ca' | 'service-account-key';
-  /** `other`: it belongs to another cluster. */
+  /** `other`: the file belongs to a different cluster. */
   readonly outcome: 'same' | 'other';
 }
 
@@ -192,7 +187,7 @@ export const CHECK_KINDS = ['verify', 'drill', 'suspect', 'hold', 'release'] as 
 
 export type CheckKind = (typeof CHECK_KINDS)[number];
 
-/** A later fact about a backup: `checks/<id>/<UTC>-<kind>-<random>.json`. The newest of a kind counts. */
+/** A fact recorded after a backup, stored as `checks/<id>/<UTC>-<kind>-<random>.json`. The newest of a kind wins. */
 export interface Check {
   readonly schema: number;
   readonly kind: CheckKind;
@@ -204,45 +199,46 @@ export interface Check {
   /** For `verify`: how thoroughly the backup was read. */
   readonly level?: 'stored' | 'content' | 'proved';
   readonly outcome?: 'ok' | 'failed' | 'inconclusive';
-  /** From members that were asked after the backup was published. */
+  /** A proof from members that were queried after the backup was published. */
   readonly proof?: Proof;
   readonly drill?: DrillFigures;
-  /** For example the place of the first fault, or the reason of a hold. */
+  /** For example, the location of the first fault, or the reason for a hold. */
   readonly reason?: string;
   /** The error code behind the reason. */
   readonly code?: string;
-  /** SHA-256 of other stored objects that this signed check signs too. It says nothing else. */
+  /** The SHA-256 digests of other stored objects that this check's signature also covers. Such a check asserts nothing else. */
   readonly objects?: readonly string[];
-  /** Present in signed facts, whose names are not signed. */
+  /** Present in signed facts, because the signature does not cover the object key. */
   readonly cluster?: string;
   readonly signature?: string;
   /**
-   * For `hold`: the manifest of the backup, packed by src/format/packed-manifest.ts. If a removal was
-   * stopped halfway, a sweep puts it back.
+   * For `hold`: the manifest of the backup, packed by src/format/packed-manifest.ts. If a removal was interrupted, a
+   * sweep puts the manifest back.
    */
   readonly manifest?: string;
 }
 
-/** Result of a rehearsed restore. */
+/** The result of a drill. */
 export interface DrillFigures {
   /** `started`: an etcd served the data; `offline`: only the data directory was checked. */
   readonly level: 'started' | 'offline';
-  /** From the first byte read until etcd was ready for clients, ms. */
+  /** The time from reading the first byte until etcd was ready for clients. */
   readonly recoveryMs?: number;
   readonly revision?: string;
   readonly keyCount?: number;
   /** Number of keys whose values were compared. */
   readonly sampled?: number;
-  /** Release of the etcd that was started. */
+  /** The version of the etcd that was started. */
   readonly etcd?: string;
 }
 
 export const ACCEPTANCE_KINDS = ['accept', 'restore', 'release', 'ended'] as const;
 
 /**
- * A fact about a generation: `checks/generations/<UTC>-<kind>-<random>.json`. Retention never deletes
- * it. `accept`: by a person. `restore`: a restore created the generation. `release`: no longer
- * protected. `ended`: the cluster ended for good, so the age of its backups is no problem.
+ * A fact about a generation, stored as `checks/generations/<UTC>-<kind>-<random>.json`. Retention never deletes it.
+ * `accept`: an operator accepted the generation. `restore`: a restore created the generation. `release`: the generation
+ * is no longer protected. `ended`: the cluster was permanently decommissioned, so the age of its backups is not a
+ * problem.
  */
 export interface Acceptance {
   readonly schema: number;
@@ -251,44 +247,47 @@ export interface Acceptance {
   readonly tool: string;
   readonly lineage: string;
   readonly clusterId: string;
-  /** For `accept` and `ended`: the newest backup then. Doubts about later ones are not accepted, and a later one ends `ended`. */
+  /**
+   * For `accept` and `ended`: the newest backup at that time. The acceptance does not cover later backups, and a later
+   * backup revokes `ended`.
+   */
   readonly backup?: string;
   readonly reason?: string;
   /** For `restore`. Also absent when the record has a newer schema than this version reads. */
   readonly restore?: RestoreRecord;
-  /** Present in signed facts, whose names are not signed. */
+  /** Present in signed facts, because the signature does not cover the object key. */
   readonly cluster?: string;
   readonly signature?: string;
 }
 
-/** Describes a restored cluster: src/format/restore-record.ts. */
+/** Describes a restored cluster. See src/format/restore-record.ts. */
 export interface RestoreRecord {
   readonly schema: number;
-  /** `etcd-warden <version>`. */
+  /** The writer, as `etcd-warden <version>`. */
   readonly tool: string;
   readonly time: string;
   readonly source: {
-    /** Id, cluster name and lineage of the backup; absent for a file. */
+    /** The ID, cluster name and lineage of the backup. They are absent if the source was a file. */
     readonly backup?: string;
     readonly cluster?: string;
     readonly lineage?: string;
-    /** Of the plain database without its trailer. */
+    /** The digest of the plain database without its trailer. */
     readonly databaseSha256: string;
   };
   readonly attempt: number;
   readonly token: string;
   readonly clusterId: string;
   readonly members: readonly { readonly id: string; readonly name: string; readonly peerUrls: readonly string[] }[];
-  /** Every member must report these; `compactRevision` is `-1` when never compacted. */
+  /** Every member must report these values. `compactRevision` is `-1` if the data was never compacted. */
   readonly revision: string;
   readonly compactRevision: string;
   readonly hash: number;
   readonly keyCount: number;
-  /** Revision of the snapshot, if the restore raised it. */
+  /** The revision of the snapshot, if the restore bumped it. */
   readonly raisedFrom?: string;
-  /** The restore took only some of the keys, or an older revision. */
+  /** The restore included only some of the keys, or used an older revision. */
   readonly filtered?: true;
   readonly builder: 'native' | 'etcdutl';
-  /** Target release, such as `3.6`. */
+  /** The target etcd version, such as `3.6`. */
   readonly etcd: string;
 }

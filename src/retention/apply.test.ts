@@ -43,7 +43,7 @@ describe('rules', () => {
     expect(reasons['2026-11-15']).toEqual(['no rule keeps it, and 2026-11-20 is newer and verified']);
   });
 
-  test('each period keeps its newest', () => {
+  test('each period keeps its newest backup', () => {
     const hourly = ['2026-11-20T01:10:00Z', '2026-11-20T01:50:00Z', '2026-11-20T02:10:00Z', '2026-11-20T02:50:00Z'].map((time) =>
       backup(time),
     );
@@ -56,13 +56,13 @@ describe('rules', () => {
     expect(decide(years, { keepYearly: 9 }).reasons['2024-12-31']).toEqual(['yearly 2024']);
   });
 
-  test('days begin in the time zone of the policy', () => {
+  test("days start in the policy's time zone", () => {
     const night = [backup('2026-11-19T22:30:00Z'), backup('2026-11-19T23:30:00Z'), backup('2026-11-20T00:30:00Z')];
     expect(decide(night, { keepDaily: 9 }).kept).toEqual(['2026-11-19T23:30:00Z', '2026-11-20T00:30:00Z']);
     expect(decide(night, { keepDaily: 9, timeZone: 'Europe/Berlin' }).kept).toEqual(['2026-11-19T22:30:00Z', '2026-11-20T00:30:00Z']);
   });
 
-  test('both hours of a clock change keep their backup', () => {
+  test('both occurrences of an hour repeated by DST keep their backup', () => {
     const night = [backup('2026-10-25T00:30:00Z'), backup('2026-10-25T01:30:00Z')];
     expect(decide(night, { keepHourly: 2, timeZone: 'Europe/Berlin' }).removed).toEqual([]);
   });
@@ -74,7 +74,7 @@ describe('rules', () => {
     ]);
   });
 
-  test('without keepWithin, a new backup that is not verified is not kept for this rule', () => {
+  test('without keepWithin, a new unverified backup is not kept by that rule', () => {
     const { reasons } = decide([...sixDays, backup('2026-11-21', { verified: false })], { keepLast: 1 });
     expect(reasons['2026-11-21']).toEqual(['no newer verified backup exists', 'last 1 of 1 (not counted: not verified)']);
   });
@@ -84,7 +84,7 @@ describe('rules', () => {
     expect(decide(sixDays, { keepWithinMs: 2 * DAY_MS + 1 }).kept).toEqual(['2026-11-18', '2026-11-19', '2026-11-20']);
   });
 
-  test('a backup that several rules keep names them all', () => {
+  test('a backup that several rules keep lists all of them', () => {
     expect(decide(sixDays, { keepLast: 1, keepDaily: 1, keepWithinMs: DAY_MS }).reasons['2026-11-20']).toEqual([
       'the newest verified backup',
       'last 1 of 1',
@@ -105,7 +105,7 @@ describe('rules', () => {
 });
 
 describe('backups that do not count', () => {
-  test('the last good backup stays, even if it is older than the policy', () => {
+  test('the last good backup is kept, even if it is older than the policy allows', () => {
     const backups = [backup('2020-01-01'), backup('2020-01-02', { verified: false }), backup('2020-01-03', { suspect: true })];
     const { removed, reasons } = decide(backups, { keepWithinMs: HOUR_MS });
     expect(removed).toEqual([]);
@@ -126,7 +126,7 @@ describe('backups that do not count', () => {
     expect(reasons['2026-11-20T03:00:00Z']).toContain('daily 2026-11-20 (not counted: suspect)');
   });
 
-  test('they go if no rule keeps them and a newer verified one exists', () => {
+  test('they are removed if no rule keeps them and a newer verified backup exists', () => {
     const backups = [backup('2026-11-18', { suspect: true }), backup('2026-11-19', { verified: false }), backup('2026-11-20')];
     const { removed, reasons } = decide(backups, { keepLast: 1 });
     expect(removed).toEqual(['2026-11-18', '2026-11-19']);
@@ -134,7 +134,7 @@ describe('backups that do not count', () => {
     expect(reasons['2026-11-19']![0]).toBe('not verified');
   });
 
-  test('without any good backup nothing goes', () => {
+  test('nothing is removed without a good backup', () => {
     expect(
       decide(
         sixDays.map((each) => ({ ...each, verified: false })),
@@ -143,7 +143,7 @@ describe('backups that do not count', () => {
     ).toEqual([]);
   });
 
-  test('backups from the future stay, but do not count', () => {
+  test('future-dated backups are kept, but do not count', () => {
     const backups = [...sixDays, backup('2031-01-01')];
     const { removed, reasons } = decide(backups, { keepLast: 6 });
     expect(removed).toEqual([]);
@@ -159,25 +159,25 @@ describe('backups that do not count', () => {
 });
 
 describe('pins', () => {
-  test('a held backup stays and says why', () => {
+  test('a held backup is kept, with the reason for the hold', () => {
     const { kept, reasons } = decide(sixDays, { keepLast: 1 }, { pins: [{ id: '2026-11-16', reason: 'held: before upgrade' }] });
     expect(kept).toEqual(['2026-11-16', '2026-11-20']);
     expect(reasons['2026-11-16']).toEqual(['held: before upgrade']);
   });
 
-  test('all pins of a backup are named', () => {
+  test('all pins of a backup are listed', () => {
     const pins = ['held: audit', 'base of the recovery window since 2026-11-16'].map((reason) => ({ id: '2026-11-16', reason }));
     expect(decide(sixDays, { keepLast: 1 }, { pins }).reasons['2026-11-16']).toEqual(pins.map(({ reason }) => reason));
   });
 });
 
 describe('the cap', () => {
-  test('one run removes the oldest backups up to the cap, and names those that go later', () => {
+  test('one run removes the oldest backups up to the cap, and reports those that a later run will remove', () => {
     const month = Array.from({ length: 30 }, (_, day) => backup(`2026-10-${String(day + 1).padStart(2, '0')}`));
     const { removed, kept, reasons } = decide(month, { keepLast: 3, maxRemovals: 10 });
     expect(removed).toEqual(month.slice(0, 10).map(({ id }) => id));
     expect(kept).toHaveLength(20);
-    expect(reasons['2026-10-11']![0]).toBe('a later run removes it: one run removes at most 10');
+    expect(reasons['2026-10-11']![0]).toBe('a later run will remove it: each run removes at most 10');
     expect(decide(month, { keepLast: 3, maxRemovals: 0 }).removed).toEqual([]);
   });
 });
@@ -185,7 +185,7 @@ describe('the cap', () => {
 describe('generations', () => {
   const mixed = [...sixDays, backup('2026-11-21', { lineage: 'two' }), backup('2026-11-22', { lineage: 'two' })];
 
-  test('rules count each generation by itself', () => {
+  test('rules count each generation separately', () => {
     expect(decide(mixed, { keepLast: 1 }, { generations: [ONE, TWO] }).kept).toEqual(['2026-11-20', '2026-11-22']);
     expect(decide(mixed, { keepDaily: 3 }, { generations: [ONE, TWO] }).kept).toEqual([
       '2026-11-18',
@@ -196,18 +196,18 @@ describe('generations', () => {
     ]);
   });
 
-  test('the newest verified backup of an earlier generation stays', () => {
+  test('the newest verified backup of an earlier generation is kept', () => {
     const { reasons } = decide([...sixDays, backup('2026-11-22', { lineage: 'two' })], { keepLast: 1 }, { generations: [ONE, TWO] });
     expect(reasons['2026-11-20']).toContain('the newest verified backup of an earlier generation');
   });
 
-  test('earlier generations lose nothing while a later one is not accepted', () => {
+  test('earlier generations lose nothing while a later generation is not accepted', () => {
     const { removed, reasons } = decide(mixed, { keepLast: 1 }, { generations: [ONE, { ...TWO, accepted: false }] });
     expect(removed).toEqual(['2026-11-21']);
     expect(reasons['2026-11-15']).toEqual(['a later generation is not accepted yet']);
   });
 
-  test('a released generation expires, once a later one has a verified backup', () => {
+  test('a released generation expires once a later generation has a verified backup', () => {
     const generations = [{ ...ONE, released: true }, TWO];
     expect(decide(mixed, { keepLast: 3 }, { generations }).kept).toEqual(['2026-11-20', '2026-11-21', '2026-11-22']);
     expect(decide(mixed, { keepLast: 2 }, { generations }).kept).toEqual(['2026-11-21', '2026-11-22']);
@@ -217,12 +217,12 @@ describe('generations', () => {
     expect(reasons['2026-11-20']).toContain('the newest verified backup');
   });
 
-  test('after a restore to an older revision, the newest backup by time stays', () => {
+  test('after a restore to an older revision, the newest backup by time is kept', () => {
     const { kept } = decide(mixed, { keepLast: 1 }, { generations: [ONE, TWO] });
     expect(kept).toContain('2026-11-22');
   });
 
-  test('backups of an unknown generation stay', () => {
+  test('backups of an unknown generation are kept', () => {
     const { removed, reasons } = decide([...sixDays, backup('2026-11-01', { lineage: 'three' })], { keepLast: 9 });
     expect(removed).toEqual([]);
     expect(reasons['2026-11-01']).toEqual(['its generation is unknown', 'no newer verified backup exists']);
@@ -238,7 +238,7 @@ describe('the check for `delete`', () => {
     policy: NOTHING,
   };
 
-  test('asks the guards, but not the rules', () => {
+  test('applies the guards, but not the rules', () => {
     expect(guardsAgainst(input, '2026-11-15').guards).toEqual([]);
     expect(guardsAgainst(input, '2026-11-16').guards).toEqual(['held: audit']);
     expect(guardsAgainst(input, '2026-11-20').guards).toEqual(['the newest verified backup']);
@@ -261,11 +261,11 @@ describe('a seam', () => {
   const days = ['2026-11-15', '2026-11-16', '2026-11-17', '2026-11-18'].map((day) => backup(day));
   const seams = [days[2]!];
 
-  test('stays, and so does the newest verified backup before it', () => {
+  test('is kept, and so is the newest verified backup before it', () => {
     const { kept, reasons } = decide(days, { keepLast: 1 }, { seams });
     expect(kept).toEqual(['2026-11-16', '2026-11-17', '2026-11-18']);
     expect(reasons['2026-11-16']).toEqual([
-      'the newest verified backup before 2026-11-17, which may come from another etcd (see accept-cluster)',
+      'the newest verified backup before 2026-11-17, which may come from a different etcd cluster (see accept-cluster)',
     ]);
     expect(decide(days, { keepLast: 1 }).kept).toEqual(['2026-11-18']);
   });
@@ -280,7 +280,7 @@ describe('a seam', () => {
   });
 });
 
-describe('times that content contradicts', () => {
+describe('timestamps that contradict the data', () => {
   const doubted = (time: string, afterMs: string | undefined, beforeMs: string | undefined): RetentionBackup => ({
     ...backup(time),
     doubt: {
@@ -289,23 +289,23 @@ describe('times that content contradicts', () => {
     },
   });
 
-  test('a doubted backup takes no place in a rule, and justifies no removal', () => {
+  test('a backup with an uncertain time does not count toward a rule, and justifies no removal', () => {
     const newest = doubted('2026-11-21', '2026-11-20T06:00:00Z', undefined);
     expect(decide([...sixDays, newest], { keepLast: 2 }).kept).toEqual(['2026-11-19', '2026-11-20', '2026-11-21']);
   });
 
-  test('it goes only when no time between its neighbours would keep it', () => {
+  test('such a backup is removed only if no time between its neighbors would keep it', () => {
     const between = doubted('2026-11-17T06:00:01Z', '2026-11-17T06:00:00Z', '2026-11-18T06:00:00Z');
     expect(decide([...sixDays, between], { keepDaily: 3 }).removed).toContain(between.id);
     // On the 17th, it would be the fourth day.
     expect(decide([...sixDays, between], { keepDaily: 4 }).reasons[between.id]).toEqual([
-      'its time is doubtful, and keepDaily may need it',
+      'its time is uncertain, and keepDaily may need it',
     ]);
     const sameDay = doubted('2026-11-18T06:00:01Z', '2026-11-18T06:00:00Z', '2026-11-18T08:00:00Z');
     expect(decide([...sixDays, backup('2026-11-18T08:00:00Z'), sameDay], { keepDaily: 9 }).removed).toContain(sameDay.id);
   });
 
-  test('one backup with a clock that is 60 days ahead does not make all others too old for keepWithin', () => {
+  test('one backup from a clock that is 60 days ahead does not make all others too old for keepWithin', () => {
     const ahead = backup('2027-01-20');
     const late = { nowMs: Date.parse('2027-01-20T07:00:00Z') };
     expect(decide([...sixDays, ahead], { keepWithinMs: 7 * DAY_MS }, late).kept).toEqual([
@@ -325,7 +325,7 @@ describe('times that content contradicts', () => {
     expect(unknown.kept).toEqual(['2026-11-20', '2026-11-22']);
   });
 
-  test('undated imports fill no place, and only `delete` removes them, but not the last one', () => {
+  test('undated imports do not count toward a rule, and only `delete` removes them, except for the last one', () => {
     const undated = ['a', 'b'].map((id) => ({ ...backup('2026-11-22'), id, undated: true }));
     expect(decide([...sixDays, ...undated], { keepLast: 1 }).kept).toEqual(['2026-11-20', 'a', 'b']);
     const input = { backups: undated, pins: [], nowMs: NOW, generations: [ONE] };

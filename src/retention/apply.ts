@@ -1,9 +1,9 @@
 /**
- * Decides which backups one store keeps, with reasons. Rules say which ones the policy wants. Guards
- * protect backups from every policy: the last good backup never goes.
+ * Decides which backups one store keeps, and why. Rules select the backups that the policy wants. Guards protect
+ * backups regardless of the policy: the last good backup is never removed.
  *
- * Rules count each generation by itself. A released one is counted together with the later ones, so
- * that its backups expire.
+ * Rules count each generation separately. A released generation is counted together with the later ones, so that its
+ * backups expire.
  */
 import { isEmptyPolicy, isGood, reasonsByRule, reasonsForDoubted } from './rules.ts';
 import type { RetentionBackup, RetentionInput, RetentionVerdict } from './types.ts';
@@ -17,13 +17,13 @@ interface Generation {
   readonly laterAreAccepted: boolean;
   /** The backups that count for this generation, newest first. */
   readonly counted: readonly RetentionBackup[];
-  /** Verified ones among them: only these justify the removal of older backups. */
+  /** The verified backups among them. Only these justify removing older backups. */
   readonly good: readonly RetentionBackup[];
-  /** Other verified backups of the generation, whatever their times. */
+  /** Returns the other verified backups of the generation, regardless of their times. */
   readonly others: (backup: RetentionBackup) => readonly RetentionBackup[];
 }
 
-/** One verdict for each backup, oldest first. */
+/** Returns one verdict for each backup, oldest first. */
 export function applyRetention(input: RetentionInput): RetentionVerdict[] {
   const { backups, policy } = input;
   const generations = new Map(
@@ -48,13 +48,13 @@ export function applyRetention(input: RetentionInput): RetentionVerdict[] {
         `no rule keeps it, and ${generation.good[0]!.id} is newer and verified`,
       ];
       if (removals >= policy.maxRemovals)
-        return { id, action: 'keep', reasons: [`a later run removes it: one run removes at most ${policy.maxRemovals}`, ...why] };
+        return { id, action: 'keep', reasons: [`a later run will remove it: each run removes at most ${policy.maxRemovals}`, ...why] };
       removals += 1;
       return { id, action: 'remove', reasons: why, newer: generation.good[0]!.id };
     });
 }
 
-/** Reasons why `delete` must not remove this backup. Without one, `newer` is the backup that allows the removal. */
+/** Returns the reasons why `delete` must not remove this backup. If there are none, `newer` is the backup that justifies the removal. */
 export function guardsAgainst(input: GuardInput, id: string): { readonly guards: readonly string[]; readonly newer: string | undefined } {
   const backup = input.backups.find((each) => each.id === id);
   if (backup === undefined) return { guards: [], newer: undefined };
@@ -63,18 +63,18 @@ export function guardsAgainst(input: GuardInput, id: string): { readonly guards:
   return { guards: guardsOf(backup, generation, input), newer: newer?.id };
 }
 
-/** Whether a copy of `candidate` on this store would stay after the next run. */
+/** Whether a copy of `candidate` on this store would survive the next run. */
 export function wouldKeep(input: RetentionInput, candidate: RetentionBackup): boolean {
   const backups = [...input.backups.filter(({ id }) => id !== candidate.id), candidate];
   const policy = { ...input.policy, maxRemovals: Number.MAX_SAFE_INTEGER };
   return applyRetention({ ...input, backups, policy }).some(({ id, action }) => id === candidate.id && action === 'keep');
 }
 
-/** Reasons why a backup must stay, whatever the rules say. */
+/** Returns the reasons why a backup must be kept, regardless of the rules. */
 function guardsOf(backup: RetentionBackup, generation: Generation, { pins, nowMs, seams = [] }: GuardInput): string[] {
   const { isKnown, isCurrent, isReleased, laterAreAccepted, good } = generation;
   const reasons = pins.filter(({ id }) => id === backup.id).map(({ reason }) => reason);
-  // Without a time, no other backup is known to be newer. So one other that is verified must be enough.
+  // No backup is known to be newer than an undated backup, so any other verified backup has to suffice.
   if (backup.undated === true)
     return generation.others(backup).length === 0
       ? [...reasons, `the last verified backup${isCurrent ? '' : ' of an earlier generation'}`]
@@ -89,9 +89,9 @@ function guardsOf(backup: RetentionBackup, generation: Generation, { pins, nowMs
   for (const seam of seams) {
     const before = good.find((each) => each.lineage === seam.lineage && isOlder(each, seam));
     if (before?.id === backup.id)
-      reasons.push(`the newest verified backup before ${seam.id}, which may come from another etcd (see accept-cluster)`);
-    // Without this backup, nothing would show that the earlier ones may have another history.
-    if (seam.id === backup.id) reasons.push('it may come from another etcd than the backups before it (see accept-cluster)');
+      reasons.push(`the newest verified backup before ${seam.id}, which may come from a different etcd cluster (see accept-cluster)`);
+    // Without this backup, nothing would show that the earlier backups may have a different history.
+    if (seam.id === backup.id) reasons.push('it may come from a different etcd cluster than the backups before it (see accept-cluster)');
   }
   if (good[0] === undefined || isOlder(good[0], backup)) reasons.push('no newer verified backup exists');
   return reasons;
@@ -101,11 +101,11 @@ function generationOf(lineage: string, { backups, generations, nowMs }: GuardInp
   const index = generations.findIndex((each) => each.lineage === lineage);
   const own = generations[index];
   const later = generations.slice(index + 1);
-  // Backups of another history justify a removal only if they are certainly newer.
+  // Backups from a different history justify a removal only if they are definitely newer.
   const isReleased = own?.released === true && own.orderUnknown !== true;
   const lineages = new Set([own, ...(isReleased ? later : [])].map((each) => each?.lineage));
   const members = newestFirst(backups.filter((backup) => lineages.has(backup.lineage)));
-  // A backup from the future does not count: the clock was wrong when it was taken, or is wrong now.
+  // A future-dated backup does not count: the clock was wrong when it was taken, or is wrong now.
   const counted = members.filter(({ timeMs, doubt, undated }) => timeMs <= nowMs && doubt === undefined && undated !== true);
   return {
     isKnown: own !== undefined,
@@ -122,7 +122,7 @@ function newestFirst(backups: readonly RetentionBackup[]): RetentionBackup[] {
   return [...backups].sort((a, b) => (isOlder(a, b) ? 1 : -1));
 }
 
-/** Compares times, and ids within a millisecond. Revisions do not count, because they can go back. */
+/** Compares times, and IDs within the same millisecond. Revisions are ignored, because they can decrease. */
 function isOlder(a: Pick<RetentionBackup, 'timeMs' | 'id'>, b: Pick<RetentionBackup, 'timeMs' | 'id'>): boolean {
   return a.timeMs === b.timeMs ? a.id < b.id : a.timeMs < b.timeMs;
 }

@@ -23,7 +23,7 @@ describe('the calendar', () => {
     expect(at('2026-11-22T18:45:00Z', 'Asia/Kathmandu').hour).toBe('2026-11-23 00h +05:45');
   });
 
-  test('an hour that a clock change repeats counts twice', () => {
+  test('an hour that DST repeats counts twice', () => {
     const hours = ['2026-10-25T00:30:00Z', '2026-10-25T01:30:00Z'].map((time) => at(time, 'Europe/Berlin').hour);
     expect(hours).toEqual(['2026-10-25 02h +02:00', '2026-10-25 02h +01:00']);
     const spring = ['2026-03-29T00:30:00Z', '2026-03-29T01:30:00Z'].map((time) => at(time, 'Europe/Berlin').hour);
@@ -37,11 +37,11 @@ describe('the calendar', () => {
     ['2024-12-30', '2025-W01'],
     ['2026-01-01', '2026-W01'],
     ['2027-01-01', '2026-W53'],
-  ])('%s lies in ISO week %s', (day, week) => {
+  ])('%s is in ISO week %s', (day, week) => {
     expect(at(`${day}T12:00:00Z`, 'UTC').week).toBe(week);
   });
 
-  test('later moments never have earlier days, weeks, months or years', () => {
+  test('later times never have earlier days, weeks, months or years', () => {
     const moment = fc.integer({ min: 0, max: Date.UTC(2100, 0) });
     fc.assert(
       fc.property(moment, moment, fc.constantFrom('UTC', 'Europe/Berlin', 'America/St_Johns', 'Pacific/Apia'), (a, b, zone) => {
@@ -51,7 +51,7 @@ describe('the calendar', () => {
     );
   });
 
-  test('an unknown time zone is refused', () => {
+  test('an unknown time zone is rejected', () => {
     expect(() => at('2026-11-22T12:00:00Z', 'Mars/Olympus')).toThrow(RangeError);
   });
 });

@@ -1,18 +1,18 @@
 /** Creating a formatter takes about a hundred times as long as using it. */
 const formatters = new Map<string, Intl.DateTimeFormat>();
 
-/** Names of the periods that contain a moment. Names of the same kind sort by time. */
+/** The names of the periods that contain a point in time. Names of the same kind sort chronologically. */
 export interface CalendarNames {
-  /** `2026-11-22 10h +01:00`: only the offset differs when a clock change repeats an hour. */
+  /** For example `2026-11-22 10h +01:00`. When DST repeats an hour, only the offset differs. */
   readonly hour: string;
   readonly day: string;
-  /** ISO 8601: weeks begin on Monday, and week 1 contains the first Thursday of the year. */
+  /** The ISO 8601 week: weeks start on Monday, and week 1 contains the first Thursday of the year. */
   readonly week: string;
   readonly month: string;
   readonly year: string;
 }
 
-/** @throws RangeError for an unknown time zone; the configuration refuses those earlier */
+/** @throws RangeError for an unknown time zone, which configuration validation rejects earlier */
 export function calendarNames(timeMs: number, timeZone: string): CalendarNames {
   const parts = Object.fromEntries(
     formatterOf(timeZone)
@@ -22,7 +22,7 @@ export function calendarNames(timeMs: number, timeZone: string): CalendarNames {
   const { year, month, day, hour, timeZoneName } = parts as Record<'year' | 'month' | 'day' | 'hour' | 'timeZoneName', string>;
   const date = `${year}-${month}-${day}`;
   return {
-    // `GMT+01:00`. For an offset of zero, some versions of ICU return only `GMT`.
+    // The zone name looks like `GMT+01:00`. For an offset of zero, some versions of ICU return only `GMT`.
     hour: `${date} ${hour}h ${timeZoneName.slice(3).padEnd(6, '+00:00')}`,
     day: date,
     week: isoWeek(Number(year), Number(month), Number(day)),

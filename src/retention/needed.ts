@@ -1,31 +1,32 @@
 /**
- * Finds the backups without which recorded changes would lead nowhere: each moment in the window is
- * built from a backup before it, and the changes after that backup.
+ * Finds the base backups that point-in-time recovery needs. Each point in the recovery window is rebuilt from an
+ * earlier backup and the change log after that backup.
  */
 
 export interface Base {
   readonly id: string;
   readonly revision: bigint;
-  /** The first revision in its own history. */
+  /** The first revision in the backup's own history. */
   readonly first: bigint;
-  /** Verified, and not suspect. */
+  /** The backup is verified and not suspect. */
   readonly good: boolean;
-  /** Of its data, in ms since 1970. */
+  /** The time of the backup's data, in epoch ms. */
   readonly timeMs: number;
 }
 
-/** An unbroken row of recorded revisions. Both ends belong to it. */
+/** A contiguous range of recorded revisions, inclusive at both ends. */
 export interface Row {
   readonly first: bigint;
   readonly last: bigint;
 }
 
 /**
- * Of several backups that fit, the newest is chosen, because it needs the fewest changes. An unverified
- * one only counts where no verified one fits.
- * @param bases and `rows`: of one history
- * @param since the revision at the beginning of the window; earlier moments need nothing
- * @param stepMs also keeps one backup in each such time, from which the changes can lead on when the window has moved. Default: none
+ * If several backups qualify, the newest is chosen, because it needs the fewest changes. An unverified backup is chosen
+ * only where no verified backup qualifies.
+ * @param bases must belong to the same history as `rows`
+ * @param since the revision at the start of the recovery window; earlier points in time need no base
+ * @param stepMs also keeps one backup per such interval, to serve as the base after the window has moved. By default,
+ *   none is kept.
  */
 export function neededBases(bases: readonly Base[], rows: readonly Row[], since: bigint, stepMs = Infinity): ReadonlySet<string> {
   const needed = new Set<string>();
@@ -43,7 +44,7 @@ export function neededBases(bases: readonly Base[], rows: readonly Row[], since:
         inRow.find(({ revision }) => revision <= at) ??
         newestFirst.find(({ first, revision }) => first <= at && at <= revision);
       if (other !== undefined) needed.add(other.id);
-      // From the next verified backup on, this one may no longer be needed.
+      // This backup may no longer be needed from the next verified backup onward.
       const next = nextStart(newestFirst, inRow, at);
       if (next === undefined) break;
       at = next;
@@ -53,8 +54,9 @@ export function neededBases(bases: readonly Base[], rows: readonly Row[], since:
 }
 
 /**
- * The base, and later ones at most this time apart, if there are such. Otherwise the rules could remove all backups between
- * the base and the newest ones, again and again. The base would then stay forever, and with it all changes.
+ * Returns the base and later backups that are at most `stepMs` apart, where such backups exist. Otherwise the rules
+ * could keep removing all backups between the base and the newest backups. The base, and with it the entire change log,
+ * would then be kept forever.
  */
 function stepsFrom(base: Base, newestFirst: readonly Base[], stepMs: number): Base[] {
   const steps = [base];
@@ -62,13 +64,13 @@ function stepsFrom(base: Base, newestFirst: readonly Base[], stepMs: number): Ba
     const { revision, timeMs } = last;
     const later = newestFirst.filter((each) => each.good && each.revision > revision);
     const next = later.find((each) => each.timeMs <= timeMs + stepMs) ?? later.at(-1);
-    // The newest one stays anyway, until a later one has taken its place here.
+    // The newest backup is kept anyway, until a later backup takes its place here.
     if (next === undefined || next === later[0]) return steps;
     steps.push((last = next));
   }
 }
 
-/** The next revision at which another backup can be chosen. */
+/** Returns the next revision at which a different backup can be chosen. */
 function nextStart(all: readonly Base[], inRow: readonly Base[], at: bigint): bigint | undefined {
   let next: bigint | undefined;
   const starts = [...inRow.map(({ revision }) => revision), ...all.flatMap(({ first, revision }) => [first, revision + 1n])];

@@ -1,7 +1,7 @@
 /**
- * When a period began that ends now. A pause of which nothing is known counts as at most half of it.
- * Otherwise, by a clock that is weeks ahead, everything would be too old at once.
- * @param times of backups and changes, in ms since 1970
+ * Returns the start of a period that ends now. A gap without backups or changes counts as at most half of the period.
+ * Otherwise a clock that is weeks ahead would make everything expire at once.
+ * @param times the times of backups and changes, in epoch ms
  */
 export function periodStart(nowMs: number, periodMs: number, times: readonly number[]): number {
   let [atMs, ageMs] = [nowMs, 0];

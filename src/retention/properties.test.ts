@@ -21,7 +21,7 @@ const policies = fc.record({
   maxRemovals: fc.constantFrom(0, 1, 3, 1000),
 });
 
-/** Up to forty backups, from hours to years apart, some damaged, some from the future, in any order. */
+/** Generates up to forty backups in any order, hours to years apart, some damaged and some future-dated. */
 const inputs: fc.Arbitrary<RetentionInput> = fc
   .record({
     backups: fc.array(
@@ -83,7 +83,7 @@ describe('for all backups and policies', () => {
     holds((input, _, __, verdicts) => expect(applyRetention({ ...input, backups: [...input.backups].reverse() })).toEqual(verdicts));
   });
 
-  test('the last verified backup stays', () => {
+  test('the last verified backup is kept', () => {
     holds(({ backups }, kept) => {
       const good = backups.filter((each) => isGood(each) && each.timeMs <= NOW);
       if (good.length > 0) expect(good.some(({ id }) => kept.has(id))).toBe(true);
@@ -92,7 +92,7 @@ describe('for all backups and policies', () => {
     });
   });
 
-  test('the newest backup that is not suspect stays', () => {
+  test('the newest backup that is not suspect is kept', () => {
     holds((input) => {
       const after = [1, 2, 3].map((hours) => ({
         id: `s${hours}`,
@@ -108,7 +108,7 @@ describe('for all backups and policies', () => {
     });
   });
 
-  test('a backup goes only if a newer verified one stays', () => {
+  test('a backup is removed only if a newer verified backup is kept', () => {
     holds(({ backups }, kept, removed) => {
       for (const gone of backups.filter(({ id }) => removed.has(id))) {
         expect(backups.some((each) => kept.has(each.id) && isGood(each) && each.timeMs >= gone.timeMs && each.timeMs <= NOW)).toBe(true);
@@ -116,14 +116,14 @@ describe('for all backups and policies', () => {
     });
   });
 
-  test('pinned backups and those from the future stay', () => {
+  test('pinned and future-dated backups are kept', () => {
     holds(({ backups, pins }, kept) => {
       for (const { id } of pins) expect(kept.has(id)).toBe(true);
       for (const { id } of backups.filter(({ timeMs }) => timeMs > NOW)) expect(kept.has(id)).toBe(true);
     });
   });
 
-  test('nothing goes across an unaccepted generation, or from an unknown one', () => {
+  test('nothing is removed before an unaccepted generation, or from an unknown generation', () => {
     holds(({ backups, generations }, kept) => {
       const lastClosed = generations.findLastIndex(({ accepted }) => !accepted);
       const frozen = new Set(generations.slice(0, Math.max(0, lastClosed)).map(({ lineage }) => lineage));
@@ -131,7 +131,7 @@ describe('for all backups and policies', () => {
     });
   });
 
-  test('the newest verified backup of each generation stays until it is released', () => {
+  test('the newest verified backup of each generation is kept until the generation is released', () => {
     holds(({ backups, generations }, kept) => {
       for (const { lineage, released } of generations) {
         const good = backups.filter((each) => each.lineage === lineage && isGood(each) && each.timeMs <= NOW);
@@ -157,7 +157,7 @@ describe('for all backups and policies', () => {
     });
   });
 
-  test('several runs with a cap remove the same as one without', () => {
+  test('several runs with a cap remove the same backups as one run without a cap', () => {
     holds((input) => {
       const policy = { ...input.policy, maxRemovals: Number.MAX_SAFE_INTEGER };
       const atOnce = idsOf(applyRetention({ ...input, policy }), 'keep');

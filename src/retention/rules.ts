@@ -1,6 +1,6 @@
 /**
- * The keep rules of a policy, after restic's `forget`: each rule keeps the newest backup of each
- * period, until it has enough.
+ * The keep rules of a policy, modeled on restic's `forget`: each rule keeps the newest backup of each period until it
+ * reaches its count.
  */
 import { calendarNames, type CalendarNames } from './calendar.ts';
 import type { RetentionBackup, RetentionPolicy } from './types.ts';
@@ -22,7 +22,7 @@ const RULES: readonly Rule[] = [
   { name: 'keepYearly', count: (policy) => policy.keepYearly, period: (_, { year }) => year, reason: (period) => `yearly ${period}` },
 ];
 
-/** Names of a moment take long to compute, and every doubted backup needs those of all newer ones. */
+/** Calendar names are cached because they are slow to compute, and every backup with an uncertain time needs those of all newer backups. */
 const known = new WeakMap<object, { readonly timeZone: string; readonly names: CalendarNames }>();
 
 function namesOf(backup: Pick<RetentionBackup, 'timeMs'>, { timeZone }: RetentionPolicy): CalendarNames {
@@ -42,8 +42,8 @@ export function isGood({ verified, suspect }: RetentionBackup): boolean {
 }
 
 /**
- * Unverified and suspect backups are kept too, but not counted: a damaged backup must not replace an
- * older good one of the same day.
+ * Unverified and suspect backups are also kept, but not counted: a damaged backup must not displace an older good
+ * backup from the same day.
  */
 export function reasonsByRule(newestFirst: readonly RetentionBackup[], policy: RetentionPolicy): Map<string, string[]> {
   const reasons = new Map(newestFirst.map(({ id }): [string, string[]] => [id, []]));
@@ -65,15 +65,16 @@ export function reasonsByRule(newestFirst: readonly RetentionBackup[], policy: R
       }
     }
   }
-  // Backups that are newer than the newest verified one have an age below 0.
+  // Backups that are newer than the newest verified backup have a negative age.
   const young = policy.keepWithinMs > 0 ? agesOf(newestFirst, policy) : [];
   for (const { backup, ageMs } of young) if (ageMs < policy.keepWithinMs) reasons.get(backup.id)!.push('within keepWithin');
   return reasons;
 }
 
 /**
- * The rules that would keep a backup at some time between its neighbours. It takes no place in them.
- * @param newestFirst the backups with a certain time
+ * Returns the rules that would keep a backup at some time between its neighbors. The backup does not count toward their
+ * limits.
+ * @param newestFirst the backups whose time is certain
  */
 export function reasonsForDoubted(
   { doubt, timeMs }: RetentionBackup,
@@ -94,19 +95,19 @@ export function reasonsForDoubted(
       if (current !== last) taken += 1;
       last = current;
     }
-    // In the period of the next backup it would not be the newest one.
+    // In the same period as the next backup, this backup would not be the newest.
     return taken < limit && (next === undefined || after === undefined || periodOf(after) !== last);
   }).map(({ name }) => name);
   const nextAgeMs = next === undefined ? 0 : agesOf(newestFirst, policy).find(({ backup }) => backup === next)!.ageMs;
   return [...rules, ...(nextAgeMs < policy.keepWithinMs ? ['keepWithin'] : [])].map(
-    (name) => `its time is doubtful, and ${name} may need it`,
+    (name) => `its time is uncertain, and ${name} may need it`,
   );
 }
 
 /**
- * Ages for `keepWithin`, from the newest verified backup and not from now: old backups must not expire
- * while new backups fail. A pause between two backups counts as at most half of `keepWithin`. Otherwise
- * one backup with a clock that is ahead would make all others too old.
+ * Computes ages for `keepWithin` relative to the newest verified backup, not to the current time: old backups must not
+ * expire while new backups are failing. A gap between two backups counts as at most half of `keepWithin`. Otherwise one
+ * backup from a clock that is ahead would make all others too old.
  */
 function agesOf(
   newestFirst: readonly RetentionBackup[],

@@ -5,31 +5,31 @@ export interface RetentionPolicy {
   readonly keepWeekly: number;
   readonly keepMonthly: number;
   readonly keepYearly: number;
-  /** Keep backups that are less than this older than the newest verified one. 0: no such rule. */
+  /** Keeps backups that are within this duration of the newest verified backup. 0 disables the rule. */
   readonly keepWithinMs: number;
-  /** IANA time zone in which hours, days, weeks (ISO), months and years begin. */
+  /** The IANA time zone in which hours, days, ISO weeks, months and years start. */
   readonly timeZone: string;
-  /** Limit for one run. */
+  /** The maximum number of removals in one run. */
   readonly maxRemovals: number;
 }
 
 /** One backup on one store. */
 export interface RetentionBackup {
   readonly id: string;
-  /** Time of the data, in milliseconds since 1970. */
+  /** The time of the data, in epoch ms. */
   readonly timeMs: number;
   readonly lineage: string;
   readonly verified: boolean;
   readonly suspect: boolean;
-  /** Set if the time contradicts other backups: the data is from between these times. */
+  /** Set if the timestamp contradicts other backups. The data is from between these times. */
   readonly doubt?: { readonly afterMs: number | undefined; readonly beforeMs: number | undefined } | undefined;
-  /** An imported snapshot without any time: `timeMs` means nothing. */
+  /** True for an imported snapshot with an unknown time, whose `timeMs` is meaningless. */
   readonly undated?: boolean;
 }
 
 export interface RetentionInput {
   readonly backups: readonly RetentionBackup[];
-  /** Backups that must stay, such as held ones. */
+  /** Backups that must be kept, such as held backups. */
   readonly pins: readonly { readonly id: string; readonly reason: string }[];
   readonly policy: RetentionPolicy;
   readonly nowMs: number;
@@ -38,18 +38,18 @@ export interface RetentionInput {
     readonly lineage: string;
     readonly accepted: boolean;
     readonly released: boolean;
-    /** A later one may in truth be older. */
+    /** A later generation may actually be older. */
     readonly orderUnknown?: boolean;
   }[];
-  /** Backups that may begin another history, and are not accepted yet. This store may lack them. */
+  /** Backups that may start a different history, and are not accepted yet. This store may not have them. */
   readonly seams?: readonly Pick<RetentionBackup, 'id' | 'timeMs' | 'lineage'>[];
 }
 
 export interface RetentionVerdict {
   readonly id: string;
   readonly action: 'keep' | 'remove';
-  /** At least one, such as `last 3 of 7`, `daily 2026-11-22` or `held: before upgrade`. */
+  /** There is at least one reason, such as `last 3 of 7`, `daily 2026-11-22` or `held: before upgrade`. */
   readonly reasons: readonly string[];
-  /** The newer verified backup that makes a removed one dispensable. */
+  /** The newer verified backup that makes a removed backup redundant. */
   readonly newer?: string;
 }

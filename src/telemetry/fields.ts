@@ -29,7 +29,8 @@ export function serializeError(error: Error, depth = 0): SerializedError {
 }
 
 /**
- * Gives a line with `error` or `err` an `error` object with `code` and `message`, whatever was thrown.
+ * Ensures that a line with `error` or `err` has an `error` object with `code` and `message`, regardless of what was
+ * thrown.
  * @param fields the result of {@link fieldsForLog}, possibly from a child process
  */
 export function withErrorField(fields: Readonly<Record<string, unknown>>): Record<string, unknown> {

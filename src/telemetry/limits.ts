@@ -1,6 +1,6 @@
-/** What the alerts of Prometheus, the doctor and the daemon agree on. */
+/** Thresholds shared by the Prometheus alerts, `doctor` and the daemon. */
 
-/** When etcd is in trouble. Durations are the slowest 1 %. */
+/** The thresholds at which etcd counts as unhealthy. Durations are 99th percentiles. */
 export const TROUBLE = {
   /** Other guides use 0.5 s. That is half the usual election timeout, and too late for a warning. */
   fsyncSeconds: 0.1,
@@ -8,7 +8,7 @@ export const TROUBLE = {
   leaderChanges: { count: 4, minutes: 15 },
 } as const;
 
-/** Maintenance rules that need no attention: nothing is due, etcd or Kubernetes does the work, or it happens later. */
+/** Maintenance rules that need no attention: nothing is due, etcd or Kubernetes does the work, or the work is deferred. */
 export const EXPECTED_REFUSALS: ReadonlySet<string> = new Set([
   'not-needed',
   'nothing-to-gain',

@@ -1,18 +1,18 @@
-/** Log messages that tools/demo follows. Both sides use these constants, so the wording is free to change. */
+/** Log messages that tools/demo matches. Both sides use these constants, so the wording is free to change. */
 export const LOG_MESSAGES = {
   memberChosen: 'member chosen',
   snapshotChecked: 'snapshot checked',
   backupPublished: 'backup published',
   backupRemoved: 'backup removed',
-  backupSkipped: 'a scheduled backup is skipped because the previous one still runs',
-  backupStopped: 'the backup was stopped',
+  backupSkipped: 'scheduled backup skipped because the previous backup is still running',
+  backupStopped: 'backup stopped',
   keyIndexBuilt: 'key index built',
-  slotNotRecorded: 'the slot was not recorded in etcd',
-  continuingWithoutLock: 'continuing without the lock of the cluster',
+  slotNotRecorded: 'schedule slot was not recorded in etcd',
+  continuingWithoutLock: 'continuing without the cluster lock',
   compacted: 'compacted',
-  defragStarted: 'defragmenting a member',
-  defragFinished: 'a member was defragmented',
-  leadershipMoved: 'leadership moved',
+  defragStarted: 'defragmenting member',
+  defragFinished: 'member defragmented',
+  leadershipMoved: 'leadership transferred',
   noSpaceDisarmed: 'NOSPACE disarmed',
-  maintenanceRefused: 'maintenance is refused',
+  maintenanceRefused: 'maintenance refused',
 } as const;

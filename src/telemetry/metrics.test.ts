@@ -7,7 +7,7 @@ describe('metrics', () => {
   test('names and labels follow the Prometheus conventions', () => {
     for (const [name, { type, help, labels, buckets }] of Object.entries<MetricDefinition>(METRICS)) {
       expect(name).toMatch(/^(etcd_warden|process)_[a-z_]+$/);
-      expect(name.endsWith('_total'), `${name}: counters, and only they, end in _total`).toBe(type === 'counter');
+      expect(name.endsWith('_total'), `${name}: counters, and only counters, end in _total`).toBe(type === 'counter');
       expect(help).toMatch(/\.$/);
       for (const label of labels) expect(label).toMatch(/^[a-z_]+$/);
       expect(buckets !== undefined).toBe(type === 'histogram');
@@ -29,7 +29,7 @@ describe('metrics', () => {
     expect(lines.find((line) => line.includes('code="failed"'))).toMatch(/ 10001$/);
   });
 
-  test('a property of every object, such as `constructor`, is not a code', () => {
+  test('an inherited object property, such as `constructor`, is not a code', () => {
     expect(codeLabel({ code: 'constructor' })).toBe('failed');
     expect(codeLabel(undefined)).toBe('failed');
     expect(codeLabel({ code: 'timeout' })).toBe('timeout');
@@ -49,7 +49,7 @@ describe('metrics', () => {
     expect(text).toContain('etcd_warden_backup_duration_seconds_bucket{le="5",cluster="stays"} 1');
   });
 
-  test('the process measures itself, and its counter never decreases', async () => {
+  test('process metrics are exported, and the CPU counter never decreases', async () => {
     const metrics = createMetrics();
     const value = async (): Promise<number> => Number(/^process_cpu_seconds_total (.*)$/m.exec(await metrics.text())?.[1]);
     const first = await value();

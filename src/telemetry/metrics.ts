@@ -1,4 +1,4 @@
-/** The metrics of a process. */
+/** The Prometheus metrics registry of a process. */
 import { Counter, Gauge, Histogram, Registry } from '@prometheus-io/client';
 import { ERRORS, WardenError, type ErrorCode } from '../errors.ts';
 import { METRICS, type MetricDefinition, type MetricName } from './metric-table.ts';
@@ -12,11 +12,11 @@ export interface Metrics {
   set<N extends NamesOf<'gauge'>>(name: N, labels: Labels<N>, value: number): void;
   add<N extends NamesOf<'counter'>>(name: N, labels: Labels<N>, by?: number): void;
   observe<N extends NamesOf<'histogram'>>(name: N, labels: Labels<N>, value: number): void;
-  /** Removes one series, so that an outdated value does not look current. */
+  /** Removes one series, so that a stale value does not look current. */
   remove<N extends MetricName>(name: N, labels: Labels<N>): void;
   /** Removes all series of a cluster that a reload dropped. */
   forgetCluster(cluster: string): void;
-  /** The page for Prometheus. */
+  /** Renders the metrics in the Prometheus text format. */
   text(): Promise<string>;
   readonly contentType: string;
 }
@@ -76,7 +76,7 @@ export function createMetrics(): Metrics {
   };
 }
 
-/** The `code` label of an error: a code of the error table, or `failed`. */
+/** Returns the `code` label for an error: a code from the error table, or `failed`. */
 export function codeLabel(error: unknown): ErrorCode {
   const code = error instanceof WardenError ? error.code : (error as { code?: unknown } | undefined)?.code;
   return typeof code === 'string' && Object.hasOwn(ERRORS, code) ? (code as ErrorCode) : 'failed';

@@ -1,4 +1,4 @@
-/** tools/monitoring writes the alerts, the dashboard, and the pages about them. */
+/** tools/monitoring generates the alerts, the dashboard, and their documentation. */
 import { describe, expect, test } from 'vitest';
 import { expectGenerated } from '../../test/support/generated-page.ts';
 import { BAD_RELEASES } from '../../tools/monitoring/alerts-etcd.ts';
@@ -17,7 +17,7 @@ test.each([
   ['docs/metrics.md', metricsMarkdown],
 ])('%s is up to date', (path, write) => expectGenerated(path, write()));
 
-test('no panels of the dashboard overlap', () => {
+test('dashboard panels do not overlap', () => {
   const { panels } = JSON.parse(dashboardJson()) as { panels: { gridPos: { x: number; y: number; w: number; h: number } }[] };
   expect(panels).toHaveLength(PANELS.length);
   const cells = panels.flatMap(({ gridPos: { x, y, w, h } }) =>
@@ -33,7 +33,7 @@ describe('alerts', () => {
     for (const { expr } of alerts) for (const [metric] of expr.matchAll(/etcd_warden_\w+/g)) expect(Object.keys(METRICS)).toContain(metric);
   });
 
-  test('that only repeat a finding have no other alert beside them', () => {
+  test('that only mirror a finding are the only alert for that finding', () => {
     const alerts = ALERT_GROUPS.flatMap((group) => group.alerts);
     const repeated = alerts.flatMap((alert) => ('finding' in alert && alert.look === undefined ? alert.finding : []));
     const explained = alerts.flatMap((alert) => ('finding' in alert && alert.look !== undefined ? alert.finding : []));
@@ -41,7 +41,7 @@ describe('alerts', () => {
     expect(repeated.filter((code, index) => explained.includes(code) || repeated.indexOf(code) !== index)).toEqual([]);
   });
 
-  test('name the same bad releases as the table of known bugs', () => {
+  test('list the same bad releases as the table of known bugs', () => {
     const bad = new RegExp(`^(?:${BAD_RELEASES})$`);
     for (const minor of ['3.4', '3.5', '3.6', '3.7']) {
       for (let patch = 0; patch < 45; patch++) {

@@ -28,7 +28,7 @@ describe('logger', () => {
     });
   });
 
-  test('a field with the name of one of the log is renamed, and one that is also bound is written once', () => {
+  test('a field with a reserved name is renamed, and a field that is also bound is written once', () => {
     const { lines, stream } = collect();
     const logger = createLogger({ level: 'info', format: 'json', stream, environment: {} }).child({ cluster: 'a' });
     logger.info({ level: 'proved', time: 3, cluster: 'b' }, 'verified');
@@ -70,7 +70,7 @@ describe('logger', () => {
     expect(lines[0]).toContain('"user":"root"');
   });
 
-  test('a terminal gets one line of text, in colour unless NO_COLOR is set', () => {
+  test('a terminal gets one line of text, in color unless NO_COLOR is set', () => {
     const plain = collect(true);
     createLogger({ level: 'info', format: 'auto', stream: plain.stream, environment: { NO_COLOR: '1' } }).warn(
       { cluster: 'prod', why: 'two words' },
@@ -99,7 +99,7 @@ describe('logger', () => {
     expect(lines.map((line) => line.slice(0, 3))).toEqual(['<7>', '<6>', '<4>', '<3>', '{"l']);
   });
 
-  test('an error of the stream does not reach the caller', () => {
+  test('a stream error does not reach the caller', () => {
     const stream = {
       write: () => {
         throw new Error('EPIPE');

@@ -1,4 +1,4 @@
-/** The log of a process: JSON lines for programs, readable lines for a terminal. */
+/** Implements the process log: JSON lines for log collectors, and human-readable lines for a terminal. */
 import { fstatSync } from 'node:fs';
 import { styleText } from 'node:util';
 import { pino } from 'pino';
@@ -11,11 +11,11 @@ export interface LoggerOptions {
   readonly level: Level;
   /** `auto`: text for a command or a terminal, JSON otherwise. */
   readonly format: 'auto' | 'json' | 'text';
-  /** Default: daemon. */
+  /** The default is `daemon`. */
   readonly purpose?: 'daemon' | 'command';
-  /** Default: standard error. Must write synchronously, so that the last line before an exit is not lost. */
+  /** The default is standard error. The stream must write synchronously, so that the last line before an exit is not lost. */
   readonly stream?: LogStream;
-  /** Default: `process.env`. */
+  /** The default is `process.env`. */
   readonly environment?: NodeJS.ProcessEnv;
 }
 
@@ -25,10 +25,10 @@ export interface LogStream {
   readonly fd?: number;
 }
 
-/** From pino's levels to syslog priorities. systemd stores a line that starts with `<6>` with priority info (sd-daemon(3)). */
+/** Maps pino's levels to syslog priorities. systemd stores a line that starts with `<6>` with priority info (sd-daemon(3)). */
 const PRIORITIES: Readonly<Record<number, number>> = { 10: 7, 20: 7, 30: 6, 40: 4, 50: 3, 60: 2 };
 
-/** The logger never throws: a full disk under the log must not stop a backup. */
+/** The logger never throws: a full log disk must not stop a backup. */
 export function createLogger(options: LoggerOptions): Logger {
   const stream = options.stream ?? process.stderr;
   const environment = options.environment ?? process.env;
@@ -43,7 +43,7 @@ export function createLogger(options: LoggerOptions): Logger {
       try {
         stream.write(prefix + (text ? textLine(line, { colour, time: !journal }) : line));
       } catch {
-        // Nothing is left to report this error to.
+        // There is nowhere left to report this error.
       }
     },
   };
@@ -65,7 +65,7 @@ export function createLogger(options: LoggerOptions): Logger {
 /** The fields that pino writes itself. */
 const RESERVED = ['level', 'time', 'message'];
 
-/** Pino would write a field twice that is also bound, or has the name of one of its own. Parsers keep only the last. */
+/** pino would write a field twice if it is also bound, or has the name of one of pino's own fields. Parsers keep only the last value. */
 function wrap(root: pino.Logger, bound: Readonly<Record<string, unknown>> = {}): Logger {
   const line = (level: 'debug' | 'info' | 'warn' | 'error') => (fields: Readonly<Record<string, unknown>>, message: string) => {
     if (!root.isLevelEnabled(level)) return;
@@ -86,7 +86,7 @@ function wrap(root: pino.Logger, bound: Readonly<Record<string, unknown>> = {}):
   };
 }
 
-/** JOURNAL_STREAM has the device and inode of the journal's stream (systemd.exec(5)). A redirected stream has others. */
+/** JOURNAL_STREAM contains the device and inode of the journal's stream (systemd.exec(5)). A redirected stream has different ones. */
 function isJournal(stream: LogStream, environment: NodeJS.ProcessEnv): boolean {
   const wanted = environment['JOURNAL_STREAM'];
   if (wanted === undefined || stream.fd === undefined) return false;
@@ -100,7 +100,7 @@ function isJournal(stream: LogStream, environment: NodeJS.ProcessEnv): boolean {
 
 const COLOURS = { trace: 'gray', debug: 'gray', info: 'cyan', warn: 'yellow', error: 'red' } as const;
 
-/** `12:00:01 warn  the message  cluster=prod bytes=12` */
+/** Formats a line as `12:00:01 warn  the message  cluster=prod bytes=12`. */
 function textLine(json: string, options: { colour: boolean; time: boolean }): string {
   let line: Record<string, unknown>;
   try {
@@ -119,7 +119,7 @@ function textLine(json: string, options: { colour: boolean; time: boolean }): st
   return `${clock}${label} ${printable(typeof message === 'string' ? message : '')}${rest.length > 0 ? ' ' : ''}${rest.join('')}\n`;
 }
 
-/** JSON lines repeat the error of these fields in `error` for queries. A text line shows it once. */
+/** JSON lines duplicate the error from these fields in `error`, for queries. A text line shows it only once. */
 function isErrorRedundant({ error, err, reason, detail }: Readonly<Record<string, unknown>>): boolean {
   if (!isError(error)) return false;
   if (isError(err)) return err.message.startsWith(error.message);

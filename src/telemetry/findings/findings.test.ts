@@ -7,7 +7,7 @@ test('each finding belongs to one topic', () => {
   expect(codes.toSorted()).toEqual(Object.keys(FINDINGS).toSorted());
 });
 
-test('headlines are short and without a final period, reasons and advice are sentences', () => {
+test('titles are short and have no final period, and reasons and remedies are sentences', () => {
   for (const [code, { title, why, act }] of Object.entries(FINDINGS)) {
     expect(title.length, code).toBeLessThan(75);
     expect(title, code).not.toMatch(/\.$/);
@@ -15,7 +15,7 @@ test('headlines are short and without a final period, reasons and advice are sen
   }
 });
 
-test('the reasons of /readyz in docs/api.md are the findings that make the daemon unready', () => {
+test('the /readyz reasons in docs/api.md are the findings that make the daemon unready', () => {
   const api = readFileSync(new URL('../../../docs/api.md', import.meta.url), 'utf8');
   const [line = ''] = /^Reasons: .*$/m.exec(api) ?? [];
   const unready = Object.entries(FINDINGS).flatMap(([code, text]) => (text.unready === true ? [code] : []));

@@ -1,7 +1,4 @@
-/**
- * All problems that etcd-warden can find. Scripts, alerts and receivers of messages match on the
- * codes: never rename one.
- */
+/** All findings that etcd-warden can report. Scripts, alerts and notification receivers match on the codes, so never rename a code. */
 import { BACKUP_FINDINGS } from './backups.ts';
 import { CERTIFICATE_FINDINGS } from './certificates.ts';
 import { DAEMON_FINDINGS } from './daemon.ts';
@@ -29,7 +26,7 @@ export const FINDINGS: Readonly<Record<FindingCode, FindingText>> = TABLE;
 
 type Topic = Readonly<Partial<Record<FindingCode, FindingText>>>;
 
-/** In the order of docs/findings.md. */
+/** The topics appear in this order in docs/findings.md. */
 export const FINDING_TOPICS: Readonly<Record<string, Topic>> = {
   Backups: BACKUP_FINDINGS,
   Leadership: LEADERSHIP_FINDINGS,
@@ -37,6 +34,6 @@ export const FINDING_TOPICS: Readonly<Record<string, Topic>> = {
   'Size and quota': QUOTA_FINDINGS,
   Certificates: CERTIFICATE_FINDINGS,
   Upgrades: UPGRADE_FINDINGS,
-  'Logs of etcd': LOG_FINDINGS,
+  'etcd logs': LOG_FINDINGS,
   'The daemon': DAEMON_FINDINGS,
 };

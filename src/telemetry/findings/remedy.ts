@@ -1,16 +1,16 @@
 /**
- * A finding without steps of its own becomes one step: its remedy is the title. A remedy of several sentences uses
- * these helpers to say which part is the title and which part is a note.
+ * A finding without its own steps becomes a single step, with the remedy as its title. A remedy of several sentences
+ * uses these helpers to mark which part is the title and which part is a note.
  */
 
 export type RemedyParts = readonly [action: string, note: string];
 
-/** For the table of findings. */
+/** Builds the remedy of an entry in the findings table. */
 export function actWithNote(...parts: RemedyParts): { readonly act: string; readonly actParts: RemedyParts } {
   return { act: parts.join(' '), actParts: parts };
 }
 
-/** For a single finding. */
+/** Builds the remedy of an individual finding. */
 export function remedyWithNote(...parts: RemedyParts): { readonly remedy: string; readonly remedyParts: RemedyParts } {
   return { remedy: parts.join(' '), remedyParts: parts };
 }

@@ -1,18 +1,18 @@
 import type { RemedyParts } from './remedy.ts';
 
-/** The words for a problem. `doctor`, `status`, the status page, /readyz, messages, alerts and the runbook share them. */
+/** The text of a finding. It is shared by `doctor`, `status`, the status page, /readyz, notifications, alerts and the runbook. */
 export interface FindingText {
-  /** `warn`: look at it today. `bad`: something fails, or will soon. */
+  /** `warn`: investigate today. `bad`: something is failing, or will fail soon. */
   readonly verdict: 'warn' | 'bad';
-  /** /readyz answers 503 while the problem lasts. */
+  /** /readyz returns 503 while the finding is active. */
   readonly unready?: true;
   /** A headline of a few words, without values: `the newest backup is too old`. */
   readonly title: string;
   /** Why it matters, as full sentences. */
   readonly why: string;
   /**
-   * What to do in general. A finding can have better advice for its cluster. Name a page as
-   * `docs/restore.md`: the generated pages make a link of it.
+   * The general remedy. An individual finding can have more specific advice for its cluster. Refer to a page as
+   * `docs/restore.md`, which the generated pages turn into a link.
    */
   readonly act: string;
   /** Set by `actWithNote`. */
