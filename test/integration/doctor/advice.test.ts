@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** Printed advice, followed by someone who knows nothing of etcd. `npm run soak -- --advice` tries more of it. */
+/** Follows the printed advice as an operator without etcd knowledge would. `npm run soak -- --advice` covers more cases. */
 import { expect, test } from 'vitest';
 import { variants } from '../../../tools/programs.ts';
 import { fullOfHistory } from '../../support/advice/disasters/full-of-history.ts';

@@ -16,7 +16,7 @@ let folder: string;
 let cluster: Cluster;
 let gateway: Gateway;
 let proxy: S3FaultProxy;
-/** What the proxy answers to a question for lifecycle rules, which VersityGW does not know. */
+/** The proxy's response to a request for lifecycle rules, which VersityGW does not support. */
 let lifecycle: { status: number; code: string } | undefined;
 
 beforeAll(async () => {
@@ -64,22 +64,22 @@ async function examined(
   return { report: checks[0]!, learned: memory.learned, verbs: proxy.requests.slice(requests).map(({ verb }) => verb) };
 }
 
-describe('the doctor and a bucket', () => {
-  test('that takes backups and removes them: all is well', async () => {
+describe('the doctor and an S3 bucket', () => {
+  test('a bucket that accepts writes and deletes has no findings', async () => {
     const { report, verbs } = await examined(storedIn('plain'));
     expect(report).toMatchObject({ verdict: 'ok', findings: [], gaps: [] });
     expect(report.measured).toMatch(/^newest complete backup .+ ago \(limit .+\), proved .+ ago, no drill$/);
     expect(verbs).toContain('PutObject');
   });
 
-  test('that refuses new objects', async () => {
+  test('a bucket that rejects new objects is a finding', async () => {
     proxy.fail({ verb: 'PutObject', times: Infinity, action: { status: 403, code: 'AccessDenied' } });
     const { report } = await examined(storedIn('plain'));
     expect(report).toMatchObject({ verdict: 'bad', findings: [{ code: 'store-refuses', subject: 's3' }] });
-    expect(report.findings[0]!.measured).toMatch(/^store s3: .*is not allowed: AccessDenied/);
+    expect(report.findings[0]!.measured).toMatch(/^store s3: .*was denied: AccessDenied/);
   });
 
-  test('that cannot be listed', async () => {
+  test('a bucket that cannot be listed is a finding and a gap', async () => {
     proxy.fail({ verb: 'List', times: Infinity, action: { status: 403, code: 'AccessDenied' } });
     const { report, verbs } = await examined(storedIn('plain'));
     expect(report).toMatchObject({
@@ -90,7 +90,7 @@ describe('the doctor and a bucket', () => {
     expect(verbs).not.toContain('PutObject');
   });
 
-  test('that keeps deleted backups, because no rule removes old versions', async () => {
+  test('a versioned bucket without a rule that removes old versions is a warning', async () => {
     lifecycle = { status: 404, code: 'NoSuchLifecycleConfiguration' };
     const { report } = await examined(storedIn('versioned'));
     expect(report).toMatchObject({
@@ -105,14 +105,14 @@ describe('the doctor and a bucket', () => {
     );
   });
 
-  test('whose server has no lifecycle rules', async () => {
+  test('a versioned bucket whose server does not support lifecycle rules is a finding', async () => {
     const { report } = await examined(storedIn('versioned'));
     expect(report.findings).toMatchObject([
-      { code: 'old-versions-stay', measured: expect.stringContaining('its server has no lifecycle rules') },
+      { code: 'old-versions-stay', measured: expect.stringContaining('its server does not support lifecycle rules') },
     ]);
   });
 
-  test('whose rules may not be read: a gap, not an alarm', async () => {
+  test('unreadable lifecycle rules are a gap, not a finding', async () => {
     lifecycle = { status: 403, code: 'AccessDenied' };
     const { report } = await examined(storedIn('versioned'));
     expect(report).toMatchObject({
@@ -122,15 +122,15 @@ describe('the doctor and a bucket', () => {
     });
   });
 
-  test('with Object Lock: no test object is written', async () => {
+  test('no test object is written to a bucket with Object Lock', async () => {
     lifecycle = { status: 404, code: 'NoSuchLifecycleConfiguration' };
     const { report, verbs } = await examined(storedIn('locked'));
     expect(report.findings.map(({ code }) => code)).toEqual(['no-backup', 'old-versions-stay']);
-    expect(report.gaps).toEqual(['whether s3 takes new backups: the bucket has Object Lock, which could keep a test object for years']);
+    expect(report.gaps).toEqual(['whether s3 accepts new backups: the bucket has Object Lock, which could keep a test object for years']);
     expect(verbs).not.toContain('PutObject');
   });
 
-  test('on the schedule of the daemon: it only asks for the settings, once for each backup', async () => {
+  test('a scheduled run only reads the bucket settings, once per backup', async () => {
     const stored = storedIn('plain');
     const first = await examined(stored, { by: 'schedule', newestBackup: 'a' });
     expect(first.report).toMatchObject({ verdict: 'ok', measured: 'settings of s3' });
@@ -140,7 +140,7 @@ describe('the doctor and a bucket', () => {
   });
 });
 
-test('the doctor finds backups on the disk of etcd', async () => {
+test("the doctor detects backups that are stored on etcd's disk", async () => {
   const { dataDir } = cluster.members[0]!;
   const stored = product({ folder: join(folder, 'disk'), cluster, clusterOptions: { dataDir } });
   await stored.backup();
@@ -148,7 +148,7 @@ test('the doctor finds backups on the disk of etcd', async () => {
   expect(report.findings).toMatchObject([{ code: 'shared-device', subject: 'disk', measured: expect.stringContaining(dataDir) }]);
 });
 
-test('the doctor counts the backups on one store while the other one cannot be read', async () => {
+test('the doctor counts the backups in one store while the other store is unreadable', async () => {
   const of = product({
     folder: join(folder, 'two'),
     cluster,

@@ -30,7 +30,7 @@ function configured(endpoints: readonly string[], tls: Readonly<Record<string, u
 }
 
 async function examined({ config, context }: Product, by: 'hand' | 'schedule' = 'hand', learned: Memory['learned'] = {}) {
-  // With figures in the memory, the doctor does not wait for a second reading.
+  // With a metrics sample in the state, the doctor does not wait for a second sample.
   const { checks, memory } = await examine(
     config.clusters['main']!,
     { by, checks: ['certificates'], memory: { figures: {}, learned } },
@@ -60,7 +60,7 @@ describe('three members with TLS', () => {
 
   afterAll(() => cluster.stop());
 
-  test('are well, and the daemon asks their ports only after some hours again', async () => {
+  test('have no findings, and the daemon does not probe their ports again for some hours', async () => {
     const { report, memory } = await examined(configured(cluster.endpoints), 'schedule');
     expect(report).toMatchObject({ verdict: 'ok', findings: [], gaps: [] });
     expect(report.measured).toMatch(/^3 certificates, the first expires on \d{4}-\d\d-\d\d \d\d:\d\d UTC, in 36[45]d/);
@@ -68,11 +68,11 @@ describe('three members with TLS', () => {
 
     const again = await examined(configured(cluster.endpoints), 'schedule', memory.learned);
     expect(again.report).toEqual(report);
-    // Another look at the ports would have another time.
+    // A second probe of the ports would have changed the timestamp.
     expect(again.memory.learned).toEqual(memory.learned);
   });
 
-  test('an expired certificate and one with a wrong name are found, and how to replace them', async () => {
+  test('an expired certificate and one with a wrong name are reported, with steps to replace them', async () => {
     const [, second, third] = cluster.members;
     const { caFile } = certificates.tls;
     const restart = async (member: Member, { certFile, keyFile }: { certFile: string; keyFile: string }) => {
@@ -98,7 +98,8 @@ describe('three members with TLS', () => {
         {
           code: 'certificate-unfit',
           subject: 'm3',
-          measured: 'others refuse the certificate of m3 (client port): it is not valid for 127.0.0.1, but for m9.example, 10.0.0.9',
+          measured:
+            'members or clients reject the certificate of m3 (client port): it is not valid for 127.0.0.1, only for m9.example, 10.0.0.9',
         },
       ],
     });
@@ -137,7 +138,7 @@ describe.each(['TLS1.2', 'TLS1.3'])('a member whose certificates have all expire
 
   afterAll(() => etcd.stop());
 
-  test('shows them on both ports, although both demand a certificate of ours', async () => {
+  test('is reported for both ports, although both require a client certificate', async () => {
     const { report } = await examined(configured([endpoint], { insecureSkipVerify: true }));
     expect(report.findings).toMatchObject([
       {
@@ -147,7 +148,7 @@ describe.each(['TLS1.2', 'TLS1.3'])('a member whose certificates have all expire
     ]);
   });
 
-  test('is explained also when no client can reach it', async () => {
+  test('is reported even when no client can reach it', async () => {
     const { config, context } = configured([endpoint]);
     const report: CheckReport = await configuredCertificates(config.clusters['main']!, context());
     expect(report).toMatchObject({ verdict: 'bad', findings: [{ code: 'certificate-expired', subject: endpoint }] });
@@ -162,5 +163,5 @@ test('without TLS there is nothing to check', async () => {
     { by: 'hand', checks: ['certificates'], memory: { figures: {}, learned: {} } },
     context(),
   );
-  expect(checks).toMatchObject([{ verdict: 'ok', measured: 'the cluster uses no TLS', gaps: [] }]);
+  expect(checks).toMatchObject([{ verdict: 'ok', measured: 'the cluster does not use TLS', gaps: [] }]);
 });

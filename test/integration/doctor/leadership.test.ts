@@ -11,7 +11,7 @@ import { until } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
 import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 
-/** Longer than the longest election timeout, which is random between 1 and 2 s. */
+/** This exceeds the longest election timeout, which is random between 1 and 2 s. */
 const TOO_LONG_MS = 2_300;
 
 let folder: string;
@@ -20,7 +20,7 @@ let writer: Writer;
 
 beforeAll(async () => {
   folder = temporaryFolder('doctor-leadership');
-  // Since 3.7, the first measurement of a round trip is right. Before, etcd smoothed it with a zero.
+  // Since 3.7 the first round-trip measurement is correct. Earlier releases smoothed it with a zero.
   cluster = await startCluster({ minor: '3.7', members: 3, fsync: true, wires: true });
   writer = cluster.writer({ perSecond: 50 });
 });
@@ -31,11 +31,11 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-/** Reads the metrics before and after. */
+/** Runs the check before and after `act`, and returns the second report. */
 async function examinedWhile(act: () => Promise<void>, by: 'hand' | 'schedule' = 'hand'): Promise<CheckReport> {
   const { config, context } = product({ folder, cluster });
   const ask = (memory: Memory) => examine(config.clusters['main']!, { by, checks: ['leadership'], memory }, context());
-  // With figures in the memory, the doctor does not wait for a second reading.
+  // With a metrics sample in the state, the doctor does not wait for a second sample.
   const { memory } = await ask({ figures: {}, learned: {} });
   await act();
   return (await ask(memory)).checks[0]!;
@@ -45,8 +45,8 @@ async function giveLead(member: Member): Promise<void> {
   const leader = await cluster.leader();
   const id = (await member.status()).memberId.toString(16);
   if (leader !== member) await cluster.etcdctl(['move-leader', id], { endpoints: [leader.direct] });
-  await until(async () => (await cluster.leader()) === member, `${member.name} does not lead`);
-  // The leader sends its first heartbeats.
+  await until(async () => (await cluster.leader()) === member, `${member.name} is not the leader`);
+  // Let the leader send its first heartbeats.
   await delay(300);
 }
 
@@ -54,7 +54,7 @@ async function metricsOf(member: Member): Promise<string> {
   return (await fetch(`${member.metrics}/metrics`)).text();
 }
 
-test('a follower that is paused again and again is no trouble of the leadership', async () => {
+test('a follower that is paused repeatedly is not a leadership problem', async () => {
   const leader = await cluster.leader();
   const [follower] = await cluster.followers();
   const report = await examinedWhile(async () => {
@@ -65,13 +65,13 @@ test('a follower that is paused again and again is no trouble of the leadership'
       await delay(500);
     }
   });
-  // That it answers the others late is true.
+  // A slow-peers finding is correct, because the follower does respond late.
   expect(report.findings.filter(({ code }) => code !== 'slow-peers')).toEqual([]);
   expect(report.gaps).toEqual([]);
-  expect(report.measured).toMatch(new RegExp(`^${leader.name} leads; changes of the leader: none in \\d.*s, `));
+  expect(report.measured).toMatch(new RegExp(`^${leader.name} is the leader; leader changes: none in \\d.*s, `));
 });
 
-test('messages that are held up on their way are a matter of the network', async () => {
+test('delayed peer messages are attributed to the network', async () => {
   const report = await examinedWhile(async () => {
     for (let round = 0; round < 4; round++) {
       await cluster.delayPeers(await cluster.leader(), Infinity);
@@ -85,14 +85,14 @@ test('messages that are held up on their way are a matter of the network', async
     code: 'leader-changes',
     measured: expect.stringMatching(/^the leader changed \d+ times in \d+s: about /),
   });
-  // Of one wire that was measured, it names both ends.
+  // If only one link was measured, the evidence names both of its ends.
   expect(finding?.evidence).toContainEqual(
     expect.stringMatching(/network.* is slow or loses packets$|^the suspect is the network between /),
   );
   expect(finding?.evidence).toContainEqual(expect.stringMatching(/^not a disk: none of \d+ WAL fsyncs /));
 });
 
-test('a long way to one member needs other timings', async () => {
+test('high latency to one member calls for different timings', async () => {
   const far = await cluster.leader();
   const [near] = await cluster.followers();
   const report = await examinedWhile(async () => {
@@ -110,7 +110,7 @@ test('a long way to one member needs other timings', async () => {
   expect(heartbeat).toBeGreaterThan(election!);
 });
 
-test('a leader that misses its own heartbeats is the suspect, not the followers that start the elections', async () => {
+test('the suspect is a leader that misses its heartbeats, not the followers that start the elections', async () => {
   const suspect = cluster.members[1]!;
   const examined = (): Promise<CheckReport> =>
     examinedWhile(async () => {
@@ -123,23 +123,23 @@ test('a leader that misses its own heartbeats is the suspect, not the followers 
       }
     });
   const namesProcess = ({ findings: [first] }: CheckReport): boolean =>
-    first?.evidence?.[0]?.startsWith(`the suspect is ${suspect.name}: its etcd stands still`) === true;
+    first?.evidence?.[0]?.startsWith(`the suspect is ${suspect.name}: etcd stalls repeatedly`) === true;
   let report = await examined();
-  // A leader that is deposed during a pause sometimes counts no late heartbeat: then only its late answers show, as those of a slow network.
-  // On a busy machine, others are late too, and rightly named.
+  // A leader that is deposed during a pause sometimes counts no late heartbeat. Then only its late responses show,
+  // which resembles a slow network. On a busy host other members are late too, and are correctly named.
   for (let again = 0; again < 5 && !namesProcess(report); again++) report = await examined();
   const [finding] = report.findings;
   expect(report.verdict).toBe('bad');
   expect(finding).toMatchObject({ code: 'leader-changes', subject: 'm2' });
   expect(finding?.evidence?.slice(0, 3)).toEqual([
-    expect.stringMatching(/^the suspect is m2: its etcd stands still/),
+    expect.stringMatching(/^the suspect is m2: etcd stalls repeatedly/),
     expect.stringMatching(/^heartbeats sent late as leader: m2 [1-9]/),
     expect.stringMatching(/^not the disk, which etcd's log blames: /),
   ]);
   expect(finding?.steps).toContainEqual(expect.objectContaining({ where: 'm2 (127.0.0.1)' }));
 });
 
-test.each(minorsUnderTest())('etcd %s shows all series that the doctor compares', async (minor) => {
+test.each(minorsUnderTest())('etcd %s exposes all series that the doctor compares', async (minor) => {
   await using single = await startCluster({ minor, members: 1 });
   const { config, context } = product({ folder, cluster: single });
   const { memory } = await examine(

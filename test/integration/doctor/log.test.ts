@@ -37,7 +37,7 @@ async function explain(log: string) {
   };
 }
 
-test('a member with a damaged WAL and one of another cluster are named, with the command that replaces them', async () => {
+test('a member with a damaged WAL and a member of a different cluster are named, with the command that replaces them', async () => {
   const [m1, , m3] = cluster.members as [Member, Member, Member];
   const replace = 'etcd-warden member replace m3 --dry-run';
 
@@ -67,7 +67,7 @@ test('a member with a damaged WAL and one of another cluster are named, with the
   };
   await until(
     () => refusers(m1) === 1 && refusers(m3) === 2,
-    () => `the clusters did not meet:\n${m3.output().slice(-4_000)}`,
+    () => `no cluster ID mismatch was logged:\n${m3.output().slice(-4_000)}`,
   );
   const found = { code: 15, verdict: 'bad', findings: [['other-cluster', 'm3', replace]] };
   expect(await explain(m1.output())).toEqual({ ...found, members: ['m1'] });

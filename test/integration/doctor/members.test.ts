@@ -33,7 +33,7 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-/** Only the members. With figures in the memory, the doctor does not wait for a second reading. */
+/** Runs only the members check. With a metrics sample in the state, the doctor does not wait for a second sample. */
 async function examined({
   by = 'hand',
   inMs = 0,
@@ -50,11 +50,11 @@ async function examined({
   return { report: checks[0]!, learned: memory.learned, codes: checks[0]!.findings.map(({ code }) => code) };
 }
 
-test('mixed versions and quotas are found by hand at once, and by the daemon after a day', async () => {
+test('mixed versions and quotas are reported immediately in a manual run, and after a day by the daemon', async () => {
   const { report } = await examined();
   expect(report).toMatchObject({
     verdict: 'warn',
-    measured: expect.stringMatching(/^3 of 3 voters answer; etcd 3\.5\.\d+ and 3\.6\.\d+$/),
+    measured: expect.stringMatching(/^3 of 3 voters respond; etcd 3\.5\.\d+ and 3\.6\.\d+$/),
     findings: [
       { code: 'mixed-versions', measured: expect.stringMatching(/^m1, m2: etcd 3\.5\.\d+; m3: etcd 3\.6\.\d+$/) },
       { code: 'quotas-differ', measured: 'm3: 1.00 GiB; m1, m2: 2.00 GiB' },
@@ -77,7 +77,7 @@ test('a paused follower leaves no spare member', async () => {
     expect(report.findings[0]).toMatchObject({
       code: 'no-spare-member',
       subject: follower!.name,
-      measured: expect.stringMatching(/^m\d does not answer: .*; 2 of 3 voters answer, 2 are needed: no further one may fail$/),
+      measured: expect.stringMatching(/^m\d does not respond: .*; 2 of 3 voters respond, 2 are needed: one more failure loses quorum$/),
     });
   } finally {
     follower!.resume();
@@ -92,7 +92,7 @@ test('a member that was added but never started counts as missing', async () => 
   const id = report.findings[0]?.subject ?? '';
   expect(codes).toEqual(['no-spare-member', 'mixed-versions', 'quotas-differ']);
   expect(report.findings[0]?.measured).toBe(
-    `${id} (http://127.0.0.1:${port}) was never started; 3 of 4 voters answer, 3 are needed: no further one may fail`,
+    `${id} (http://127.0.0.1:${port}) was never started; 3 of 4 voters respond, 3 are needed: one more failure loses quorum`,
   );
   await cluster.etcdctl(['member', 'remove', id]);
 });
@@ -100,7 +100,7 @@ test('a member that was added but never started counts as missing', async () => 
 test('a member that was started as a new cluster is found at its old address', async () => {
   const member = cluster.members[2]!;
   await member.stop();
-  // It may have led.
+  // The stopped member may have been the leader.
   await cluster.leader();
   const [port] = await freePorts(1);
   const peer = `http://127.0.0.1:${port}`;
@@ -123,7 +123,7 @@ test('a member that was started as a new cluster is found at its old address', a
     expect(report.findings[0]).toMatchObject({
       subject: 'm3',
       measured: expect.stringMatching(
-        /^a member of cluster [0-9a-f]+, not of [0-9a-f]+, answers at http:.*, which m3 advertises; 2 of 3 voters answer$/,
+        /^a member of cluster [0-9a-f]+, not of [0-9a-f]+, responds at http:.*, which m3 advertises; 2 of 3 voters respond$/,
       ),
       steps: [{}, { commands: [expect.stringMatching(/^etcd-warden member replace m3\b/)] }],
     });

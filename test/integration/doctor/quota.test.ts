@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** The check of the quota on real clusters: one that fills up with live data, and one with history. */
+/** Tests the quota check on real clusters: one fills up with live data, the other with history. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -57,7 +57,7 @@ function commandsOf(finding: Finding | undefined): string[] {
 
 const codes = ({ findings }: CheckReport): string[] => findings.map(({ code }) => code);
 
-test('a cluster with little data is well', async () => {
+test('a cluster with little data has no findings', async () => {
   const { report } = await examined(live);
   expect(report).toEqual({
     check: 'quota',
@@ -68,19 +68,19 @@ test('a cluster with little data is well', async () => {
   });
 });
 
-test('live data that fill the quota need a larger one', async () => {
+test('live data that fills the quota calls for a larger quota', async () => {
   await live.cluster.fill({ keys: 2_000, valueBytes: 10_000, prefix: '/app/orders/' });
   await live.warden.backup();
   const { report } = await examined(live);
   expect(codes(report)).toEqual(['full-of-data']);
-  expect(report.measured).toMatch(/^m1 uses 8\d % of its quota of 24.0 MiB; [\d.]+m?s ago most was in \/app\/orders\/$/);
+  expect(report.measured).toMatch(/^m1 uses 8\d % of its quota of 24.0 MiB; [\d.]+m?s ago the largest prefix was \/app\/orders\/$/);
   const [finding] = report.findings;
-  expect(finding!.evidence).toContainEqual(expect.stringMatching(/^largest prefixes in the backup of .*: \/app\/orders\/ \d+.\d MiB/));
+  expect(finding!.evidence).toContainEqual(expect.stringMatching(/^largest prefixes in the backup from .*: \/app\/orders\/ \d+.\d MiB/));
   const writer =
-    /^since the live keys were created, most was written to \/app\/orders\/: about 19.\d MiB of 19.\d MiB; `etcd-warden changes --summary --config /;
+    /^since the live keys were created, most data was written to \/app\/orders\/: about 19.\d MiB of 19.\d MiB; `etcd-warden changes --summary --config /;
   expect(finding!.evidence).toContainEqual(expect.stringMatching(writer));
   expect(finding!.remedy).toBe('delete keys that are not needed, or raise the quota from 24.0 MiB to 64.0 MiB');
-  // No member's machine tells how etcd is started, so there are only the settings.
+  // No member's host shows how etcd is started, so the steps list only the settings.
   expect(commandsOf(finding)).toContain(`--quota-backend-bytes=${64 * MIB}`);
 });
 
@@ -89,10 +89,10 @@ test('history that fills the quota can be compacted', async () => {
   const change = (seed: number): Promise<unknown> => cluster.fill({ keys: 100, valueBytes: 10_000, prefix: '/jobs/', seed });
   for (let seed = 0; seed < 20; seed += 1) await change(seed);
   const { id, revision } = await warden.backup();
-  // As many bytes of live data would be a finding.
+  // The same amount of live data would be a finding.
   expect(codes((await examined(history)).report)).toEqual([]);
   for (let seed = 20; seed < 24; seed += 1) await change(seed);
-  // etcd tells the new size after its next commit.
+  // etcd reports the new size after its next commit.
   await until(async () => (await cluster.members[0]!.status()).dbSize > 0.96 * QUOTA, 'the database did not grow');
   const { report, memory } = await examined(history);
   expect(codes(report)).toEqual(['quota-near']);
@@ -107,9 +107,9 @@ test('history that fills the quota can be compacted', async () => {
   mkdirSync(dirname(join(warden.disk, recorded.key)), { recursive: true });
   writeFileSync(join(warden.disk, recorded.key), recorded.body);
   const written =
-    /^from [\d.]+m?s ago until [\d.]+m?s ago, most was written to \/jobs\/: 3.8\d MiB of 3.8\d MiB; `etcd-warden changes --summary --since 1h --config /;
+    /^from [\d.]+m?s ago until [\d.]+m?s ago, most data was written to \/jobs\/: 3.8\d MiB of 3.8\d MiB; `etcd-warden changes --summary --since 1h --config /;
   expect((await examined(history)).report.findings[0]!.evidence).toContainEqual(expect.stringMatching(written));
-  // The daemon keeps what it learned from this backup, and lists no store for it.
+  // The daemon caches what it learned from this backup, and does not list any store again.
   expect(memory.learned.quota).toMatchObject({ backup: id });
   const learned = {
     quota: { backup: id, value: { ...(memory.learned.quota!.value as object), prefixes: [{ prefix: '/kept/', bytes: 1 }] } },

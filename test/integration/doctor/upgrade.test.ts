@@ -1,5 +1,5 @@
 // @programs etcd-3.4 etcd-3.5 etcd-3.6 etcd-3.7
-/** The upgrade check on databases as old tools of etcd left them, and on clusters in the middle of an upgrade. */
+/** Tests the upgrade check on databases that old etcd tools restored, and on partly upgraded clusters. */
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -60,7 +60,7 @@ function wardenOf(cluster: Cluster): Product {
   return product({ folder, cluster });
 }
 
-test('a member that an old restore left in the database is found before it comes back, and etcd 3.5 removes it', async () => {
+test('a member that an old restore left in the database is detected before it reappears, and etcd 3.5 removes it', async () => {
   const old = await start({ minor: '3.4', dataDir });
   const { report, said, codes } = await examined(old, 'v3.6');
   expect(codes).toContain('member-returns');
@@ -76,12 +76,12 @@ test('a member that an old restore left in the database is found before it comes
   const later = await examined(repaired, '3.6');
   expect(later.report).toMatchObject({ verdict: 'ok', findings: [], gaps: [] });
   expect(later.report.measured).toMatch(
-    /^the member runs etcd 3\.5\.\d+, and the stored member list is right; no reason against etcd 3\.6 was found$/,
+    /^the member runs etcd 3\.5\.\d+, and the stored member list is correct; nothing was found that prevents an upgrade to etcd 3\.6$/,
   );
   await repaired.stop();
 });
 
-/** The release that etcd-warden sees is changed: no program of a release with this bug is at hand. */
+/** Overrides the version that etcd-warden observes, because no binary of a release with this bug is available. */
 async function backupJudgedLater(cluster: Cluster): Promise<void> {
   const { config, context } = wardenOf(cluster);
   const main = config.clusters['main']!;
@@ -91,7 +91,7 @@ async function backupJudgedLater(cluster: Cluster): Promise<void> {
   const { id } = await runBackup({ cluster: 'main', acceptCluster: false, onNewGeneration: 'refuse' }, context());
   async function judged(memory: Memory, stored = storedSource(main, context())): Promise<CheckReport> {
     const own = { cluster: main, access, view, figures: new Map(), by: 'schedule', upgradeTo: undefined, lookedAtMs: 0 } as const;
-    const maintenance = () => Promise.reject(new Error('no sizes are needed'));
+    const maintenance = () => Promise.reject(new Error('the check must not need database sizes'));
     const report = await upgrade.run({ ...own, maintenance, newestBackup: id, stored, memory, context: context() });
     await stored.close();
     return report;
@@ -100,7 +100,7 @@ async function backupJudgedLater(cluster: Cluster): Promise<void> {
   expect(await judged({ learned: {} })).toMatchObject({
     verdict: 'unknown',
     findings: [],
-    gaps: [expect.stringContaining('the next backup will tell')],
+    gaps: [expect.stringContaining('the next backup will show which')],
   });
   const live = Object.fromEntries(view.members.map((member) => [member.id.toString(16), false]));
   const memory: Memory = { learned: { upgrade: { backup: 'an earlier one', value: { returning: [], demoted: [], live } } } };
@@ -110,7 +110,7 @@ async function backupJudgedLater(cluster: Cluster): Promise<void> {
   expect(await judged(JSON.parse(JSON.stringify(memory)) as Memory, unread)).toEqual(report);
 }
 
-test('half an upgrade from 3.4 to 3.5 is finished before 3.6, without the settings that 3.6 lacks', async () => {
+test('a partial upgrade from 3.4 to 3.5 must be finished before 3.6, and settings that 3.6 lacks must be removed', async () => {
   const etcd = join(folder, 'etcd');
   const [old, fresh] = [program('etcd', '3.4'), program('etcd', '3.5')];
   writeFileSync(etcd, `#!/bin/sh\ncase "$*" in *--name=m3*) exec '${fresh}' "$@" ;; *) exec '${old}' "$@" ;; esac\n`);
@@ -122,7 +122,7 @@ test('half an upgrade from 3.4 to 3.5 is finished before 3.6, without the settin
 
   let leader = await cluster.leader();
   let found = await examined(cluster, '3.6');
-  // The leader comes last, and an election may change it meanwhile.
+  // The leader comes last, and an election may change the leader in the meantime.
   while (leader !== (leader = await cluster.leader())) found = await examined(cluster, '3.6');
   const { report, codes } = found;
   expect(codes.toSorted()).toEqual(['minor-skipped', 'setting-refused', 'upgrade-unfinished', 'v2-api-used']);
@@ -133,7 +133,7 @@ test('half an upgrade from 3.4 to 3.5 is finished before 3.6, without the settin
   await cluster.stop();
 });
 
-test('each release of etcd refuses the settings that it lacks', async () => {
+test('each etcd release rejects the settings that it no longer has', async () => {
   const accepted: string[] = [];
   for (const { flag, value = '1', minor } of REMOVED_SETTINGS.filter((setting) => setting.refusedInFile === undefined)) {
     const starting = run(program('etcd', `3.${minor}` as EtcdMinor), [`--${flag}=${value}`, '--version'], { env: {} });

@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** A member whose data was damaged without a sign. */
+/** Tests a member whose data was silently corrupted. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { called, type Called } from '../../support/called.ts';
@@ -13,7 +13,7 @@ interface Advised {
   readonly steps: readonly { readonly commands: readonly string[] }[];
 }
 
-describe('a member with other data than the others', () => {
+describe('a member whose data differs from the others', () => {
   let cluster: Cluster;
   let folder: string;
   let wrong: Member;
@@ -43,7 +43,7 @@ describe('a member with other data than the others', () => {
     }
   });
 
-  test('can be replaced, and a healthy one cannot', async () => {
+  test('can be replaced, while a healthy member cannot', async () => {
     for (const { name } of cluster.members) {
       const { code, stdout } = await warden('member', 'replace', name, '--dry-run');
       expect([name, code], stdout).toEqual([name, name === wrong.name ? 0 : 14]);
@@ -51,7 +51,7 @@ describe('a member with other data than the others', () => {
     }
   });
 
-  test('does not make the backup of the others suspect, and a restore takes it with a remark', async () => {
+  test('does not make the backup of the others suspect, and a restore uses that backup with a note', async () => {
     const { stdout, stderr } = await warden('restore', '--latest', '--plan', ...from());
     const text = `${stdout}\n${stderr}`.replaceAll(/\s+/g, ' ');
     expect(text).toContain(`backup ${newest}`);

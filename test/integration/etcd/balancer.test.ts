@@ -1,5 +1,5 @@
 // @programs etcd etcd-3.6
-/** The only endpoint is a load balancer, which leads each new connection to the next member. */
+/** The only endpoint is a load balancer that routes each new connection to the next member. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { chooseMembers } from '../../../src/etcd/choose.ts';
 import { lookAtCluster } from '../../../src/etcd/look.ts';
@@ -26,20 +26,20 @@ describe.each(minorsUnderTest())('etcd %s behind etcd gateway', (minor) => {
     await cluster?.stop();
   });
 
-  test('each member is asked at its own address', async () => {
+  test('each member is queried at its own address', async () => {
     const access = cluster.access({ endpoints: [gateway.endpoint] });
     const view = await lookAtCluster(access);
     expect(view.notes).toEqual([]);
     expect(view.members.map(({ endpoint }) => endpoint ?? '').toSorted()).toEqual(cluster.endpoints.toSorted());
   });
 
-  test('another name for the address of one member is no load balancer, and is used as it is configured', async () => {
+  test("an alias of a member's address is not mistaken for a load balancer, and is used as configured", async () => {
     const alias = cluster.endpoints[0]!.replace('127.0.0.1', 'localhost');
     const { members } = await lookAtCluster(cluster.access({ endpoints: [alias] }));
     expect(members.map(({ endpoint }) => endpoint ?? '').toSorted()).toEqual([alias, ...cluster.endpoints.slice(1)].toSorted());
   });
 
-  test('the manifest names the member that gave the snapshot, and every member can be defragmented', async () => {
+  test('the manifest names the member that served the snapshot, and every member can be defragmented', async () => {
     const folder = temporaryFolder('balancer');
     try {
       const subject = maintained({ folder, cluster: { endpoints: [gateway.endpoint] } });
@@ -58,7 +58,7 @@ describe.each(minorsUnderTest())('etcd %s behind etcd gateway', (minor) => {
   });
 });
 
-test('where the members advertise no address that may be dialled, it is said that the snapshot may come from another one', async () => {
+test('if the members advertise no usable address, a warning says that the snapshot may come from a different member', async () => {
   await using a = await startFakeMember({ memberId: 1n, status: { leader: 1n } });
   await using b = await startFakeMember({ memberId: 2n, status: { leader: 1n } });
   a.members = b.members = [
@@ -69,6 +69,6 @@ test('where the members advertise no address that may be dialled, it is said tha
   const limits = { requestTimeoutMs: 2_000, dialTimeoutMs: 1_000, streamIdleTimeoutMs: 1_000, discover: true };
   const view = await lookAtCluster({ name: 'fake', endpoints: [gateway.endpoint], ...limits });
   expect(statusesOf(view)).toMatchObject([{ endpoint: gateway.endpoint, balanced: true }]);
-  expect(view.notes).toContainEqual(expect.stringMatching(/is a load balancer.*does not answer at an address of its own/));
+  expect(view.notes).toContainEqual(expect.stringMatching(/is a load balancer.*does not respond at its own address/));
   expect(chooseMembers(view, 'leader')[0]?.secondRate).toContainEqual(expect.stringContaining('is a load balancer'));
 });

@@ -20,7 +20,7 @@ afterEach(async () => {
 });
 
 async function member(clusterId: bigint, memberId: bigint): Promise<FakeMember> {
-  // Members of one cluster name one leader.
+  // Members of one cluster report the same leader.
   const fake = await startFakeMember({ clusterId, memberId, status: { leader: 1n } });
   open.push(fake);
   return fake;
@@ -51,12 +51,12 @@ function read(client: CoordinationClient): Promise<bigint> {
   });
 }
 
-/** Whatever else a stray was asked, it was told and asked nothing but who it is. */
+/** Asserts that the stray received only Status requests, which identify it. */
 function askedOnlyForItself(stray: FakeMember): void {
   expect([...new Set(stray.calls.map(({ method }) => method))]).toEqual([STATUS]);
 }
 
-test('a stray that is named first is asked who it is, and nothing else', async () => {
+test('a stray that is listed first receives only a Status request', async () => {
   const stray = await member(STRAY, 9n);
   const [a, b] = [await member(REAL, 1n), await member(REAL, 2n)];
   const client = clientOf([stray, a, b]);
@@ -67,22 +67,22 @@ test('a stray that is named first is asked who it is, and nothing else', async (
   expect([stray, a, b].map((one) => one.count(STATUS))).toEqual([1, 1, 1]);
 });
 
-test('without a majority each is asked for a read, nothing is written, and both are named', async () => {
+test('without a majority each endpoint gets a read, nothing is written, and the error names both', async () => {
   const [stray, a] = [await member(STRAY, 9n), await member(REAL, 1n)];
   await expect(read(clientOf([stray, a]))).rejects.toMatchObject({
     code: 'cluster-ids-disagree',
-    message: expect.stringMatching(new RegExp(`${stray.endpoint} of bb, ${a.endpoint} of aa`)) as string,
+    message: expect.stringMatching(new RegExp(`${stray.endpoint} belongs to bb, ${a.endpoint} belongs to aa`)) as string,
   });
   for (const one of [stray, a]) expect(one.calls.map(({ method }) => method)).toEqual([STATUS, READ]);
 });
 
-test('without a majority the only cluster with a quorum counts, as for a look', async () => {
+test('without a majority the only cluster with quorum is chosen, as in a probe', async () => {
   const [stray, a] = [await member(STRAY, 9n), await member(REAL, 1n)];
   stray.answers.set(READ, () => Promise.reject(new GrpcFailure(Code.UNAVAILABLE, 'etcdserver: no leader')));
   expect(await read(clientOf([stray, a]))).toBe(REAL);
 });
 
-test('a caller that has looked says which cluster is meant, and no vote changes it', async () => {
+test('a cluster ID from the caller overrides the majority of the endpoints', async () => {
   const [stray, other, a] = [await member(STRAY, 8n), await member(STRAY, 9n), await member(REAL, 1n)];
   const client = new CoordinationClient(access([stray, other, a]), { clusterId: REAL });
   open.push(client);
@@ -93,7 +93,7 @@ test('a caller that has looked says which cluster is meant, and no vote changes 
   askedOnlyForItself(other);
 });
 
-test('whoever is silent is not waited for when the others decide', async () => {
+test('an unresponsive member is not awaited when the others form a majority', async () => {
   const [a, b, silent] = [await member(REAL, 1n), await member(REAL, 2n), await member(REAL, 3n)];
   silent.answers.set(STATUS, () => new Promise<never>(() => {}));
   const client = clientOf([silent, a, b], { requestTimeoutMs: 60_000 });
@@ -101,7 +101,7 @@ test('whoever is silent is not waited for when the others decide', async () => {
   expect(silent.count(READ)).toBe(0);
 });
 
-test('a member that comes back votes the choice down: what was held with the stray alone is lost', async () => {
+test('members that come back outvote a stray that was chosen while it alone was reachable', async () => {
   const stray = await member(STRAY, 9n);
   const [a, b] = [await startTcpProxy((await member(REAL, 1n)).endpoint), await startTcpProxy((await member(REAL, 2n)).endpoint)];
   open.push(a, b);
@@ -111,7 +111,7 @@ test('a member that comes back votes the choice down: what was held with the str
   expect(await read(client)).toBe(STRAY);
   a.heal();
   b.heal();
-  // Asked by somebody else meanwhile, as by the next calls after some seconds.
+  // Identify the endpoints now, as later calls would after a few seconds.
   for (const { endpoint } of [a, b])
     await expect(client.admit(endpoint, undefined)).rejects.toMatchObject({
       code: 'cluster-ids-disagree',
@@ -119,13 +119,13 @@ test('a member that comes back votes the choice down: what was held with the str
     });
   await expect(read(client)).rejects.toMatchObject({
     code: 'cluster-ids-disagree',
-    message: 'most endpoints of prod now belong to cluster aa, not to bb as before',
+    message: 'a majority of the endpoints of prod now belong to cluster aa instead of bb',
   });
   client.chooseAgain();
   expect(await read(client)).toBe(REAL);
 });
 
-test('a member that is away for a moment still counts: the stray beside it gets no majority by that', async () => {
+test('briefly unreachable members still count, so a stray does not become the majority', async () => {
   const stray = await member(STRAY, 9n);
   const [a, b] = [await member(REAL, 1n), await member(REAL, 2n)];
   const client = clientOf([stray, a, b]);
@@ -139,7 +139,7 @@ test('a member that is away for a moment still counts: the stray beside it gets 
   askedOnlyForItself(stray);
 });
 
-test('who is behind an address is asked again when the connection broke, before anything is sent there', async () => {
+test('after a broken connection, an endpoint is identified again before anything else is sent to it', async () => {
   const [a, b, stray] = [await member(REAL, 1n), await member(REAL, 2n), await member(STRAY, 9n)];
   const address = await startTcpProxy(a.endpoint);
   open.push(address);
@@ -150,17 +150,17 @@ test('who is behind an address is asked again when the connection broke, before 
   await until(async () => {
     await client.admit(address.endpoint, undefined).catch(() => undefined);
     return stray.count(STATUS) > 0;
-  }, 'nobody asked');
+  }, 'the stray was not queried');
   for (let again = 0; again < 3; again++) expect(await read(client)).toBe(REAL);
   expect(b.count(READ)).toBeGreaterThanOrEqual(3);
   askedOnlyForItself(stray);
 });
 
-test('an answer of somebody else, as through a proxy that passes single calls on, is no answer', async () => {
+test('a response from a different cluster, such as through a per-call proxy, is rejected', async () => {
   const a = await member(REAL, 1n);
   const client = clientOf([a]);
   expect(await read(client)).toBe(REAL);
-  // The same connection, another cluster.
+  // The connection stays the same, but the cluster changes.
   a.clusterId = STRAY;
   await expect(read(client)).rejects.toMatchObject({ code: 'cluster-ids-disagree' });
   expect(a.count(READ)).toBe(2);
@@ -168,7 +168,7 @@ test('an answer of somebody else, as through a proxy that passes single calls on
   expect(a.count(READ)).toBe(2);
 });
 
-test('a lock is lost when most endpoints belong to another cluster, which is said, and it is not taken there', async () => {
+test('when a majority of the endpoints move to a different cluster, the lock is lost with a warning and is not acquired there', async () => {
   const [a, b] = [await member(REAL, 1n), await member(REAL, 2n)];
   const [toA, toB] = [await startTcpProxy(a.endpoint), await startTcpProxy(b.endpoint)];
   const [one, other] = [await member(STRAY, 8n), await member(STRAY, 9n)];
@@ -184,16 +184,16 @@ test('a lock is lost when most endpoints belong to another cluster, which is sai
   taken.lock.onLost((holder) => told.push(holder));
   toA.switchTo(one.endpoint);
   toB.switchTo(other.endpoint);
-  await until(() => told.length > 0, 'the loss was not told');
+  await until(() => told.length > 0, 'the loss was not reported');
   expect(told).toEqual([undefined]);
   expect(taken.lock.held).toBe(false);
   await expect(taken.lock.heldByOther()).rejects.toMatchObject({ code: 'cluster-ids-disagree' });
-  await until(() => warnings.some(({ reason }) => /belong.* to/.test(String(reason))), 'nothing was said');
+  await until(() => warnings.some(({ reason }) => /belong.* to/.test(String(reason))), 'no warning was logged');
   askedOnlyForItself(one);
   askedOnlyForItself(other);
 });
 
-test('whoever was elected is elected anew where most endpoints are now, and says in between that nobody knows', async () => {
+test('when the endpoints move to a different cluster, the active daemon reports an unknown role and is then re-elected there', async () => {
   const a = await member(REAL, 1n);
   const address = await startTcpProxy(a.endpoint);
   const restored = await member(0xccn, 7n);
@@ -203,7 +203,7 @@ test('whoever was elected is elected anew where most endpoints are now, and says
   const campaign = coordination.campaign('a test');
   const roles: string[] = [];
   campaign.onChange(({ role }) => roles.push(role));
-  await until(() => campaign.leadership.role === 'leader', 'nobody leads');
+  await until(() => campaign.leadership.role === 'leader', 'the candidate was not elected');
   address.switchTo(restored.endpoint);
   await until(
     () => roles.length >= 3 && campaign.leadership.role === 'leader',
@@ -213,20 +213,20 @@ test('whoever was elected is elected anew where most endpoints are now, and says
   expect(restored.count('etcdserverpb.KV/Txn')).toBe(1);
 });
 
-test('a compaction is asked of no stray, although it agrees with itself at once', async () => {
+test('a compaction is never sent to a stray, although the stray has its own quorum', async () => {
   const stray = await member(STRAY, 9n);
   const [a, b] = [await member(REAL, 1n), await member(REAL, 2n)];
   const upkeep = openUpkeep(access([stray, a, b]));
   open.push(upkeep);
   expect(await upkeep.compact(10n, { timeoutMs: 2_000 })).toBe('compacted');
   expect(a.count('etcdserverpb.KV/Compact') + b.count('etcdserverpb.KV/Compact')).toBe(1);
-  // What is wrong with the members counts, not that one is none.
+  // The error comes from the members, not from the mismatch of the stray.
   for (const one of [a, b]) one.answers.set(READ, () => Promise.reject(new GrpcFailure(Code.UNAVAILABLE, 'etcdserver: request timed out')));
   await expect(upkeep.compact(11n, { timeoutMs: 2_000 })).rejects.toMatchObject({ code: 'request-timed-out' });
   askedOnlyForItself(stray);
 });
 
-test('where users are asked for, each endpoint gets a login of its own when the shared token is nothing to it', async () => {
+test('with authentication, an endpoint that rejects the shared token is authenticated separately', async () => {
   const stray = await member(STRAY, 9n);
   const [a, b] = [await member(REAL, 1n), await member(REAL, 2n)];
   for (const one of [stray, a, b]) one.token = `token of ${one.memberId}`;

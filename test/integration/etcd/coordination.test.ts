@@ -11,7 +11,7 @@ import { startTcpProxy } from '../../support/tcp-proxy.ts';
 import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 
 const PREFIX = '/etcd-warden';
-/** Renewed after a third of it: an etcdctl, and a moment without processor time, must fit in between. */
+/** The lease is renewed after a third of its TTL. An etcdctl call and brief CPU starvation must fit into the rest. */
 const TTL = 6;
 
 function open(access: ClusterAccess, keyPrefix = PREFIX, seconds = TTL): Coordination {
@@ -36,7 +36,7 @@ describe('two daemons on one cluster', () => {
     };
   });
 
-  test('fault 62: of two that take the lock at once, a hundred times, exactly one gets it and the other learns who', async () => {
+  test('in each of a hundred races for the lock, exactly one daemon wins and the other learns the holder', async () => {
     for (let round = 0; round < 100; round++) {
       const results = await Promise.all([a.lock(`a ${round}`), b.lock(`b ${round}`)]);
       const winners = results.filter((result) => result.outcome === 'held');
@@ -49,20 +49,20 @@ describe('two daemons on one cluster', () => {
     }
   });
 
-  test('a lock taken from us is told with its new holder', async () => {
+  test('a lost lock is reported with its new holder', async () => {
     const lock = lockOf(await a.lock('ours'));
     const told: (string | undefined)[] = [];
     lock.onLost((holder) => told.push(holder));
-    // What an expired lease does, at once: the key goes with it.
+    // Revoking the lease has the same effect as its expiry: the key is deleted with it.
     const [lease] = /^[0-9a-f]{8,}$/m.exec(await cluster.etcdctl(['lease', 'list']))!;
     await cluster.etcdctl(['lease', 'revoke', lease]);
     const other = lockOf(await b.lock('theirs'));
     expect(await lock.heldByOther()).toContain('(theirs)');
-    await until(() => told.some((holder) => holder?.includes('(theirs)')), 'the loss was not told');
+    await until(() => told.some((holder) => holder?.includes('(theirs)')), 'the loss was not reported');
     await other.release();
   });
 
-  test('slots are served once, and the record goes forward only', async () => {
+  test('slots are served once, and the record only moves forward', async () => {
     const now = Date.now();
     const slot = (minutes: number): string => new Date(now + minutes * 60_000).toISOString();
     expect(await a.slotServed(slot(-60))).toBe(false);
@@ -75,14 +75,14 @@ describe('two daemons on one cluster', () => {
     expect(JSON.parse(await cluster.etcdctl(['get', '--print-value-only', `${PREFIX}/slots/test`]))).toMatchObject({ id: 'newer' });
   });
 
-  test('a record from a clock far ahead stops no backups', async () => {
+  test('a record from a clock that is far ahead does not block backups', async () => {
     await a.recordSlot(new Date(Date.now() + 365 * 86_400_000).toISOString(), 'from the future');
     expect(await b.slotServed(new Date().toISOString())).toBe(false);
     await b.recordSlot(new Date().toISOString(), 'now');
     expect(JSON.parse(await cluster.etcdctl(['get', '--print-value-only', `${PREFIX}/slots/test`]))).toMatchObject({ id: 'now' });
   });
 
-  test('a foreign value in our keys is named, not trusted', async () => {
+  test('a foreign value in our keys is reported, not trusted', async () => {
     await cluster.etcdctl(['put', `${PREFIX}/lock`, 'hands off']);
     await cluster.etcdctl(['put', `${PREFIX}/slots/test`, '{"slot":7}']);
     expect(await a.lock('x')).toEqual({ outcome: 'held-by-other', holder: 'hands off', stays: true });
@@ -90,14 +90,14 @@ describe('two daemons on one cluster', () => {
     await cluster.etcdctl(['del', `${PREFIX}/lock`]);
   });
 
-  test('a lock whose key was deleted is lost at once, although its lease goes on, and is taken again', async () => {
+  test('a lock whose key was deleted is lost although its lease is alive, and is reacquired', async () => {
     const lock = lockOf(await a.lock('ours'));
     const told: (string | undefined)[] = [];
     lock.onLost((holder) => told.push(holder));
     await cluster.etcdctl(['del', `${PREFIX}/lock`]);
-    // With the next renewal, which etcd grants: the lease is alive.
-    await until(() => told.length > 0, 'the loss was not told');
-    await until(() => lock.held, 'it was not taken again');
+    // The loss is detected at the next renewal, which succeeds because the lease is alive.
+    await until(() => told.length > 0, 'the loss was not reported');
+    await until(() => lock.held, 'the lock was not reacquired');
     expect(told).toEqual([undefined]);
     await cluster.etcdctl(['del', `${PREFIX}/lock`]);
     expect(await lock.heldByOther()).toBeUndefined();
@@ -105,7 +105,7 @@ describe('two daemons on one cluster', () => {
     await lock.release();
   });
 
-  test('fault 64: the lock of a process that was killed ends with its lease', async () => {
+  test('the lock of a killed process expires with its lease', async () => {
     const holder = startProcess(process.execPath, [
       new URL('lock-holder.ts', import.meta.url).pathname,
       cluster.endpoints[0]!,
@@ -113,19 +113,19 @@ describe('two daemons on one cluster', () => {
     ]);
     await until(
       () => holder.output().includes('held'),
-      () => `the other process did not get it: ${holder.output()}`,
+      () => `the other process did not acquire the lock: ${holder.output()}`,
     );
     expect(await a.lock('ours')).toMatchObject({ outcome: 'held-by-other', holder: expect.stringContaining('(holding on)') as string });
     holder.kill('SIGKILL');
     await holder.exited;
     let result: LockResult | undefined;
-    await until(async () => (result = await a.lock('ours')).outcome === 'held', 'the lock stays', { everyMs: 100 });
+    await until(async () => (result = await a.lock('ours')).outcome === 'held', 'the lock did not expire', { everyMs: 100 });
     await lockOf(result!).release();
   });
 });
 
-// Each waits for a lease of its own. They wait together, so the leases may be long enough for a busy machine.
-describe.concurrent('while leases run', () => {
+// Each test waits for its own lease. They run concurrently, so the leases can be long enough for a busy host.
+describe.concurrent('across lease renewals', () => {
   const SECONDS = 4;
   let cluster: Cluster;
   beforeAll(async () => {
@@ -141,7 +141,7 @@ describe.concurrent('while leases run', () => {
     return both;
   }
 
-  test('fault 62: of two that campaign at once one leads, the other is standby and follows within its poll', async (context) => {
+  test('of two concurrent candidates one becomes active, and the standby takes over within its poll interval', async (context) => {
     const [a, b] = pair(context, '/campaign');
     const campaigns = [a.campaign('daemon'), b.campaign('daemon')];
     await Promise.all(campaigns.map((campaign) => campaign.settled));
@@ -153,11 +153,11 @@ describe.concurrent('while leases run', () => {
     await delay(SECONDS * 1500);
     expect(standby.leadership.role).toBe('standby');
     await leader.resign();
-    await until(() => standby.leadership.role === 'leader', 'nobody took over');
+    await until(() => standby.leadership.role === 'leader', 'the standby did not take over');
     expect(roles).toEqual(['standby', 'leader']);
   });
 
-  test('a lock outlives its lease while the holder lives', async (context) => {
+  test('a lock outlives its TTL while the holder is alive', async (context) => {
     const [a, b] = pair(context, '/outlives');
     const lock = lockOf(await a.lock('a long backup'));
     await delay(SECONDS * 2500);
@@ -168,7 +168,7 @@ describe.concurrent('while leases run', () => {
     lockOf(await b.lock('another'));
   });
 
-  test('a dead and a frozen endpoint cost time, not the lock', async () => {
+  test('a dead endpoint and a hung endpoint cost time, but not the lock', async () => {
     const frozen = (await cluster.followers())[0]!;
     const proxy = await startTcpProxy(frozen.endpoint);
     proxy.pause();
@@ -185,47 +185,47 @@ describe.concurrent('while leases run', () => {
     await proxy.close();
   });
 
-  test('a member that freezes under those who renew through it costs them nothing, however long a request may take', async () => {
+  test('lock and election survive when the member that serves the renewals hangs, even with a long request timeout', async () => {
     const proxy = await startTcpProxy((await cluster.followers())[0]!.endpoint);
     const healthy = (await cluster.leader()).endpoint;
     const c = open(cluster.access({ endpoints: [proxy.endpoint, healthy], requestTimeoutMs: 10_000 }), '/freezes', SECONDS);
-    const lock = lockOf(await c.lock('through a member that freezes'));
+    const lock = lockOf(await c.lock('through a member that hangs'));
     const lost: unknown[] = [];
     lock.onLost((holder) => lost.push(holder));
     const campaign = c.campaign('the same');
     const roles: string[] = [];
     campaign.onChange(({ role }) => roles.push(role));
-    await until(() => campaign.leadership.role === 'leader', 'nobody leads');
+    await until(() => campaign.leadership.role === 'leader', 'the candidate was not elected');
     expect(proxy.received).toBeGreaterThan(0);
     proxy.pause();
     await delay(SECONDS * 3_000);
     expect(lost).toEqual([]);
     expect(lock.held).toBe(true);
     expect(roles).toEqual(['leader']);
-    expect(await cluster.etcdctl(['get', '/freezes/lock'])).toContain('through a member that freezes');
+    expect(await cluster.etcdctl(['get', '/freezes/lock'])).toContain('through a member that hangs');
     proxy.resume();
     await c.close();
     await proxy.close();
   });
 
-  test('when the lease is lost and nobody else comes, the lock is taken again and nothing is cut', async () => {
+  test('when the lease is lost and no other process takes the lock, the lock is reacquired', async () => {
     const proxy = await startTcpProxy(cluster.endpoints[0]!);
     const c = open(cluster.access({ endpoints: [proxy.endpoint], requestTimeoutMs: 1_000, dialTimeoutMs: 600 }), '/cut-off', SECONDS);
     const lock = lockOf(await c.lock('cut off'));
     const told: (string | undefined)[] = [];
     lock.onLost((holder) => told.push(holder));
     proxy.blackhole();
-    await until(() => told.length > 0, 'the loss was not told');
+    await until(() => told.length > 0, 'the loss was not reported');
     expect(lock.held).toBe(false);
     proxy.heal();
-    await until(() => lock.held, 'it was not taken again');
+    await until(() => lock.held, 'the lock was not reacquired');
     expect(told).toEqual([undefined]);
     await c.close();
     await proxy.close();
   });
 });
 
-test('a lock that a restore has brought back keeps no process off, although its lease begins anew', async () => {
+test('a lock that a restore brought back blocks no process, although its lease restarts', async () => {
   const folder = temporaryFolder('restored-lock');
   const [snapshot, dataDir] = [join(folder, 'snapshot.db'), join(folder, 'data')];
   {
@@ -244,8 +244,8 @@ test('a lock that a restore has brought back keeps no process off, although its 
   removeFolder(folder);
 });
 
-describe.each(minorsUnderTest())('while NOSPACE is armed on etcd %s', { concurrent: true }, (minor) => {
-  test('no lock can be taken, which is said with who holds what; those held before stay alive', async ({ expect }) => {
+describe.each(minorsUnderTest())('while NOSPACE is active on etcd %s', { concurrent: true }, (minor) => {
+  test('no lock can be acquired, the reason names the current holders, and existing leases stay alive', async ({ expect }) => {
     await using cluster = await startCluster({ minor, quotaBackendBytes: 8 * 1024 * 1024, auth: minor === '3.7' });
     const a = open(cluster.access());
     const b = open(cluster.access());
@@ -261,7 +261,7 @@ describe.each(minorsUnderTest())('while NOSPACE is armed on etcd %s', { concurre
     expect(await b.lock('in need')).toMatchObject({
       outcome: 'unavailable',
       code: 'no-space',
-      reason: expect.stringMatching(/NOSPACE is armed.*no process holds the lock, elected daemon: .*\(the daemon\)/) as string,
+      reason: expect.stringMatching(/NOSPACE is active.*no process holds the lock, active daemon: .*\(the daemon\)/) as string,
     });
     await expect(b.recordSlot(new Date().toISOString(), 'x')).rejects.toMatchObject({ code: 'no-space' });
     const standby = b.campaign('another daemon');
@@ -274,8 +274,8 @@ describe.each(minorsUnderTest())('while NOSPACE is armed on etcd %s', { concurre
   });
 });
 
-describe.each(minorsUnderTest())('while CORRUPT is armed on etcd %s', { concurrent: true }, (minor) => {
-  test('a live holder keeps its keys; those of a dead one, which etcd cannot revoke, keep nobody off', async (context) => {
+describe.each(minorsUnderTest())('while CORRUPT is active on etcd %s', { concurrent: true }, (minor) => {
+  test('a live holder keeps its keys, and the keys of a dead holder block no process although etcd cannot revoke them', async (context) => {
     await using cluster = await startCluster({ minor });
     const a = open(cluster.access());
     const campaign = a.campaign('a daemon');
@@ -291,20 +291,28 @@ describe.each(minorsUnderTest())('while CORRUPT is armed on etcd %s', { concurre
     expect(await b.lock('in the way')).toMatchObject({ outcome: 'held-by-other', holder: expect.stringContaining('(a backup)') as string });
     expect(await b.elected()).toContain('(a daemon)');
     const corrupt = { role: 'unknown', reason: expect.stringContaining('corrupt cluster') as string };
-    await context.expect.poll(() => restarted.leadership, { timeout: 30_000, message: 'its dead predecessor' }).toMatchObject(corrupt);
+    await context.expect
+      .poll(() => restarted.leadership, { timeout: 30_000, message: 'the dead predecessor still blocks the campaign' })
+      .toMatchObject(corrupt);
     expect(await cluster.etcdctl(['get', `${PREFIX}/leader/other`])).toContain('dead pid 7');
     expect(lock.held).toBe(true);
     expect(campaign.leadership.role).toBe('leader');
 
-    // Neither can be given up now: both end with their leases, as those of a process that was killed.
+    // Neither key can be released now. Both expire with their leases, like those of a killed process.
     await expect(lock.release()).rejects.toMatchObject({ code: 'corrupt' });
     await campaign.resign().catch(() => undefined);
     let result: LockResult | undefined;
-    await until(async () => (result = await b.lock('in need')).outcome !== 'held-by-other', 'the dead lock stays', { everyMs: 200 });
-    expect(result).toMatchObject({ outcome: 'unavailable', code: 'corrupt', reason: expect.stringMatching(/^CORRUPT is armed/) as string });
+    await until(async () => (result = await b.lock('in need')).outcome !== 'held-by-other', 'the lock of the dead holder still blocks', {
+      everyMs: 200,
+    });
+    expect(result).toMatchObject({
+      outcome: 'unavailable',
+      code: 'corrupt',
+      reason: expect.stringMatching(/^CORRUPT is active/) as string,
+    });
 
     await cluster.disarmAlarms();
-    await until(() => restarted.leadership.role === 'leader', 'it did not take over');
+    await until(() => restarted.leadership.role === 'leader', 'the successor did not take over');
     lockOf(await b.lock('free again'));
     await restarted.resign();
     await a.close();
@@ -312,7 +320,7 @@ describe.each(minorsUnderTest())('while CORRUPT is armed on etcd %s', { concurre
   });
 });
 
-test('without quorum the lock is unavailable within one deadline, and the leader knows that it cannot tell any more', async () => {
+test("without quorum the lock is unavailable within one deadline, and the active daemon's role becomes unknown", async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3 });
   const coordination = open(cluster.access({ requestTimeoutMs: 1_000 }));
   const campaign = coordination.campaign('daemon');
@@ -325,9 +333,9 @@ test('without quorum the lock is unavailable within one deadline, and the leader
     outcome: 'unavailable',
     code: expect.stringMatching(/timeout|no-quorum|unreachable/) as string,
   });
-  // etcd itself gives up after seven seconds.
+  // etcd's own request timeout is seven seconds.
   expect(performance.now() - started).toBeLessThan(6_000);
-  await until(() => campaign.leadership.role === 'unknown', 'it still believes that it leads');
+  await until(() => campaign.leadership.role === 'unknown', 'the daemon still considers itself active');
   await coordination.close();
 });
 

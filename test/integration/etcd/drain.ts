@@ -2,16 +2,16 @@ import { createHash } from 'node:crypto';
 import type { SnapshotMessage } from '../../../src/etcd/types.ts';
 
 export interface Drained {
-  /** Bytes of the database and its trailer. */
+  /** The size of the database and its trailer. */
   readonly bytes: number;
-  /** What the first message announced: the database without its trailer. */
+  /** The size announced in the first message: the database without its trailer. */
   readonly announced: number;
   readonly version: string | undefined;
-  /** The last 32 bytes are the SHA-256 of all others. */
+  /** True if the last 32 bytes are the SHA-256 of all preceding bytes. */
   readonly whole: boolean;
 }
 
-/** Reads a snapshot to its end and compares it with its own trailer. */
+/** Reads a snapshot to the end and verifies it against its trailer. */
 export async function drain(batches: AsyncIterable<readonly SnapshotMessage[]>, onBytes?: (bytes: number) => void): Promise<Drained> {
   const hash = createHash('sha256');
   let last = Buffer.alloc(0);

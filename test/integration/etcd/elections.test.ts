@@ -1,4 +1,4 @@
-/** What is asked while a cluster elects, of members that play it: real elections are over before one can be sure to have met them. */
+/** Tests requests during an election. The members are fakes, because real elections are too short to hit reliably. */
 import { status as Code } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { MemberClient } from '../../../src/etcd/member.ts';
@@ -24,7 +24,7 @@ function access(requestTimeoutMs: number): ClusterAccess {
   return { name: 'fake', endpoints: [member.endpoint], ...times, discover: false };
 }
 
-/** Refuses so many times, then answers as usual. */
+/** Rejects the next `times` calls, then responds as usual. */
 function refuse(method: string, times: number, details = 'raft proposal dropped', code = Code.UNKNOWN, by = member): void {
   const usual = by.count(method) + times;
   by.answers.set(method, () => {
@@ -33,14 +33,14 @@ function refuse(method: string, times: number, details = 'raft proposal dropped'
   });
 }
 
-describe('while a cluster elects', () => {
+describe('during an election', () => {
   let client: MemberClient;
   beforeEach(() => {
     client = new MemberClient(access(10_000), member.endpoint);
   });
   afterEach(() => client.close());
 
-  test('alarms, the member list and a linearizable read are asked for again until they are told', async () => {
+  test('requests for alarms, the member list and a linearizable read are retried until they succeed', async () => {
     refuse(ALARM, 2);
     refuse(MEMBER_LIST, 1, 'etcdserver: leader changed', Code.UNAVAILABLE);
     refuse(RANGE, 1, 'etcdserver: no leader', Code.UNAVAILABLE);
@@ -50,7 +50,7 @@ describe('while a cluster elects', () => {
     expect([ALARM, MEMBER_LIST, RANGE].map((method) => member.count(method))).toEqual([3, 2, 2]);
   });
 
-  test('a login is tried again, since it goes through raft too', async () => {
+  test('authentication is retried, because it also goes through raft', async () => {
     member.token = 'token.7';
     const known = new MemberClient({ ...access(10_000), user: 'root', password: () => 'secret' }, member.endpoint);
     refuse(AUTHENTICATE, 2);
@@ -59,7 +59,7 @@ describe('while a cluster elects', () => {
     known.close();
   });
 
-  test('what changes something is asked once', async () => {
+  test('requests that change state are not retried', async () => {
     refuse(COMPACT, 1);
     await expect(client.compact(5n, { timeoutMs: 10_000 })).rejects.toMatchObject({ code: 'no-quorum' });
     refuse(ALARM, 1);
@@ -68,7 +68,7 @@ describe('while a cluster elects', () => {
   });
 });
 
-test('what any member may answer is asked of all of them in turn until one does, a dead one among them or not', async () => {
+test('a request that any member can serve is tried on each in turn until it succeeds, even if one is dead', async () => {
   await using other = await startFakeMember({ memberId: 2n, status: { leader: member.memberId } });
   const members = [member, other];
   const upkeep = openUpkeep({ ...access(10_000), endpoints: [member.endpoint, 'http://127.0.0.1:1', other.endpoint] });
@@ -78,7 +78,7 @@ test('what any member may answer is asked of all of them in turn until one does,
   upkeep.close();
 });
 
-test('an election that does not end is told within the one deadline', async () => {
+test('an election that never completes is reported within a single deadline', async () => {
   const client = new MemberClient(access(2_000), member.endpoint);
   refuse(ALARM, 1_000);
   await expect(client.alarms()).rejects.toMatchObject({
@@ -90,9 +90,9 @@ test('an election that does not end is told within the one deadline', async () =
   client.close();
 });
 
-test('a member that has not heard of the login yet is not asked to defragment before it has', async () => {
+test('Defragment is not sent until the member has applied the authentication', async () => {
   const client = new MemberClient({ ...access(10_000), user: 'root', password: () => 'secret' }, member.endpoint);
-  // It applies a login with the linearizable read that follows.
+  // The member applies an authentication with the next linearizable read.
   const lags = (): boolean => {
     const methods = member.calls.map(({ method }) => method);
     return methods.lastIndexOf(AUTHENTICATE) > methods.lastIndexOf(RANGE);

@@ -1,5 +1,5 @@
 // @programs etcd-3.4 etcd-3.6
-/** A cluster over http with a login, of which one endpoint is configured. The others are found in the member list. */
+/** Tests a cluster over http with authentication. One endpoint is configured, and the others are discovered in the member list. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -17,7 +17,7 @@ import { drain } from './drain.ts';
 
 const LOGIN = 'etcdserverpb.Auth/Authenticate';
 
-describe.each(['3.4', '3.6'] as const)('members of etcd %s that were found in the member list', (minor) => {
+describe.each(['3.4', '3.6'] as const)('members of etcd %s that were discovered in the member list', (minor) => {
   let folder: string;
   let cluster: Cluster;
   let first: Member;
@@ -35,7 +35,7 @@ describe.each(['3.4', '3.6'] as const)('members of etcd %s that were found in th
     removeFolder(folder);
   });
 
-  /** It may have been the leader, and during an election nothing tells which members there are. */
+  /** Kills the discovered member and waits for a leader, because the member list is unavailable during an election. */
   async function endFound(): Promise<void> {
     if (found.running()) await found.kill();
     await cluster.leader();
@@ -48,7 +48,7 @@ describe.each(['3.4', '3.6'] as const)('members of etcd %s that were found in th
     return { code, text: [...output.printed, ...output.said].join('\n') };
   }
 
-  test('a member that shares the log of the cluster gets the token, and never the password', async () => {
+  test("a member that shares the cluster's raft log gets the token, but never the password", async () => {
     const access = cluster.access({ endpoints: [first.endpoint] });
     const view = await lookAtCluster(access, { reads: true });
     expect(view.notes).toEqual([]);
@@ -60,7 +60,7 @@ describe.each(['3.4', '3.6'] as const)('members of etcd %s that were found in th
     expect(cluster.proxyOf(found).calls(LOGIN)).toBe(0);
   });
 
-  test('a member that cannot show this gets no token, and the output names its address', async () => {
+  test('a member that cannot prove that it shares the raft log gets no token, and the output names its address', async () => {
     const proxy = cluster.proxyOf(cluster.members[2]!);
     const before = proxy.tokens.size;
     proxy.closeMetrics();
@@ -70,38 +70,41 @@ describe.each(['3.4', '3.6'] as const)('members of etcd %s that were found in th
     expect([...proxy.tokens].length).toBe(before);
   });
 
-  test.each([true, false])('another etcd at the address of a member gets neither (authentication there: %s)', async (auth) => {
-    await using stranger = await startCluster({ minor, auth });
-    const proxy = cluster.proxyOf(found);
-    const before = [...proxy.tokens];
-    await endFound();
-    proxy.switchTo(stranger.members[0]!.direct);
+  test.each([true, false])(
+    "a different etcd at a member's address gets neither token nor password (authentication there: %s)",
+    async (auth) => {
+      await using stranger = await startCluster({ minor, auth });
+      const proxy = cluster.proxyOf(found);
+      const before = [...proxy.tokens];
+      await endFound();
+      proxy.switchTo(stranger.members[0]!.direct);
 
-    const access = cluster.access({ endpoints: [first.endpoint], requestTimeoutMs: 2_000 });
-    const view = await lookAtCluster(access, { reads: true });
-    const { clusterId } = await stranger.members[0]!.status();
-    expect(view.strays).toMatchObject([{ endpoint: found.endpoint, clusterId, advertisedBy: 'm2' }]);
+      const access = cluster.access({ endpoints: [first.endpoint], requestTimeoutMs: 2_000 });
+      const view = await lookAtCluster(access, { reads: true });
+      const { clusterId } = await stranger.members[0]!.status();
+      expect(view.strays).toMatchObject([{ endpoint: found.endpoint, clusterId, advertisedBy: 'm2' }]);
 
-    const client = new MemberClient(access, found.endpoint);
-    const through = new CoordinationClient(accessThrough(access, [found.endpoint, first.endpoint]), { clusterId: view.clusterId });
-    const signal = AbortSignal.timeout(5_000);
-    try {
-      if (auth) await expect(drain(client.snapshot())).rejects.toMatchObject({ code: 'refused' });
-      await Promise.allSettled([
-        client.linearizableRead(),
-        through.run('a read', signal, () => Promise.resolve()),
-        watchMember(access, { endpoint: found.endpoint, from: 1n, signal, onAnswer: () => 'stop', askEveryMs: 500 }),
-      ]);
-    } finally {
-      client.close();
-      through.close();
-    }
+      const client = new MemberClient(access, found.endpoint);
+      const through = new CoordinationClient(accessThrough(access, [found.endpoint, first.endpoint]), { clusterId: view.clusterId });
+      const signal = AbortSignal.timeout(5_000);
+      try {
+        if (auth) await expect(drain(client.snapshot())).rejects.toMatchObject({ code: 'refused' });
+        await Promise.allSettled([
+          client.linearizableRead(),
+          through.run('a read', signal, () => Promise.resolve()),
+          watchMember(access, { endpoint: found.endpoint, from: 1n, signal, onAnswer: () => 'stop', askEveryMs: 500 }),
+        ]);
+      } finally {
+        client.close();
+        through.close();
+      }
 
-    expect([...proxy.tokens]).toEqual(before);
-    expect(proxy.calls(LOGIN)).toBe(0);
-  });
+      expect([...proxy.tokens]).toEqual(before);
+      expect(proxy.calls(LOGIN)).toBe(0);
+    },
+  );
 
-  test.runIf(minor === '3.6')('every command keeps to that', async () => {
+  test.runIf(minor === '3.6')('no command sends credentials to a different etcd', async () => {
     await using stranger = await startCluster({ minor, auth: true });
     const proxy = cluster.proxyOf(found);
     const before = [...proxy.tokens];
@@ -116,7 +119,7 @@ describe.each(['3.4', '3.6'] as const)('members of etcd %s that were found in th
       await warden('member', 'replace', 'm2', '--dry-run'),
       await warden('defrag', '--all', '--dry-run'),
     ];
-    expect(printed[1]!.text).toContain(`${found.endpoint}, an address of m2, belongs to another cluster`);
+    expect(printed[1]!.text).toContain(`${found.endpoint}, an address of m2, belongs to a different cluster`);
     expect(printed[2]!.code, printed[2]!.text).toBe(0);
     expect([...proxy.tokens]).toEqual(before);
     expect(proxy.calls(LOGIN)).toBe(0);

@@ -6,7 +6,7 @@ import { memberOf, sightOf } from '../../support/membership.ts';
 import { MemberClient } from '../../../src/etcd/member.ts';
 import { encode, integer } from '../../support/wire.ts';
 
-/** Members whose hashes, revisions and compactions change between two answers. */
+/** Tests members whose hashes, revisions and compact revisions change between two responses. */
 const HASH_KV = 'etcdserverpb.Maintenance/HashKV';
 const open: FakeMember[] = [];
 afterEach(() => Promise.all(open.splice(0).map((member) => member.close())));
@@ -17,7 +17,7 @@ interface Answer {
   readonly fails?: GrpcFailure;
 }
 
-/** The answers of each member in order; the last one is repeated. */
+/** @param script the responses of each member in order; the last response is repeated */
 async function compare(script: readonly (readonly Answer[])[], version = '3.6.16'): Promise<HashComparison & { asked: bigint[][] }> {
   const asked: bigint[][] = script.map(() => []);
   for (const [index, answers] of script.entries()) {
@@ -43,13 +43,13 @@ async function compare(script: readonly (readonly Answer[])[], version = '3.6.16
   return { ...result, asked };
 }
 
-test('a difference counts only if the next round finds it too', async () => {
+test('a difference counts only if the next round confirms it', async () => {
   expect(await compare([[{}], [{ hash: 8 }]])).toMatchObject({ verdict: 'differ', message: expect.stringContaining('m2 8, m1 7') });
   await Promise.all(open.splice(0).map((member) => member.close()));
   expect(await compare([[{}], [{ hash: 8 }, {}]])).toMatchObject({ verdict: 'agree' });
 });
 
-test('without new writes, the second round asks for the newest revision, whose hash no member remembers', async () => {
+test('without new writes, the second round requests the latest revision, whose hash no member has cached', async () => {
   expect(await compare([[{ compactRevision: 30n }, {}], [{}]])).toMatchObject({
     verdict: 'agree',
     asked: [
@@ -59,12 +59,12 @@ test('without new writes, the second round asks for the newest revision, whose h
   });
 });
 
-test('members that are compacted between the answers each time are not called different', async () => {
+test('members that are compacted between the responses of every round are not reported as different', async () => {
   const moving = (first: bigint): Answer[] => [0n, 1n, 2n, 3n].map((step) => ({ compactRevision: first + step }));
   expect(await compare([moving(40n), moving(41n)])).toMatchObject({ verdict: 'unclear' });
 });
 
-test('a member that refuses for good is asked once', async () => {
+test('a member that returns a permanent error is queried only once', async () => {
   const denied = new GrpcFailure(Code.PERMISSION_DENIED, 'etcdserver: permission denied');
   const { verdict, members, asked } = await compare([[{ fails: denied }], [{}]]);
   expect({ verdict, code: members.find(({ member }) => member === 'm1')?.error?.code }).toEqual({
@@ -74,7 +74,7 @@ test('a member that refuses for good is asked once', async () => {
   expect(asked.map(({ length }) => length)).toEqual([1, 1]);
 });
 
-test('the hashes of releases that hash wrongly prove no difference', async () => {
+test('hashes from releases with a hash bug do not prove a difference', async () => {
   expect(await compare([[{}], [{ hash: 8 }]], '3.5.7')).toMatchObject({ verdict: 'unclear', message: expect.stringContaining('#15919') });
 });
 

@@ -1,5 +1,5 @@
 // @programs etcd-3.5 etcd-3.6
-/** The only address that a person gives is that of a learner. */
+/** The only endpoint that the operator specifies is a learner. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { lookAtCluster } from '../../../src/etcd/look.ts';
 import { knownQuorum } from '../../../src/etcd/quorum.ts';
@@ -17,7 +17,7 @@ describe.each(['3.5', '3.6'] as const)('a learner of etcd %s as the only endpoin
   });
   afterAll(() => cluster?.stop());
 
-  test('leads to the voters, and these tell whether there is a quorum', async () => {
+  test('is used to discover the voters, which report whether there is quorum', async () => {
     const view = await lookAtCluster(cluster.access({ endpoints: [learner.endpoint] }), { reads: true });
     expect(view).toMatchObject({ quorum: true, voters: 3, listed: 'quorum', notes: [] });
     expect(
@@ -28,23 +28,23 @@ describe.each(['3.5', '3.6'] as const)('a learner of etcd %s as the only endpoin
     ).toEqual(['m1', 'm2', 'm3']);
   });
 
-  test('names the voters that may not be asked, and claims no lost quorum', async () => {
+  test('names the voters that may not be queried, and does not report quorum loss', async () => {
     const view = await lookAtCluster(cluster.access({ endpoints: [learner.endpoint], discover: false }), { reads: true });
     expect(knownQuorum(view)).toBeUndefined();
     expect(view.notes).toEqual([
-      expect.stringMatching(/cannot tell whether .*The voters are m1 \(http.*m3 \(http.*: name them with --endpoints$/),
+      expect.stringMatching(/cannot determine whether .*The voters are m1 \(http.*m3 \(http.*: specify them with --endpoints$/),
     ]);
   });
 
-  test('is no reason for status, doctor and member to claim a lost quorum, or to plan a restore', async () => {
+  test('does not make status, doctor or member list report quorum loss or suggest a restore', async () => {
     for (const command of ['status --cluster-only', 'doctor', 'member list']) {
       const { stdout } = await called([...command.split(' '), '--endpoints', learner.endpoint, '--no-discover']);
-      expect(stdout, command).toMatch(/only learners answer[^]*The voters are m1/);
+      expect(stdout, command).toMatch(/only learners respond[^]*The voters are m1/);
       expect(stdout, command).not.toMatch(/NO QUORUM|has no quorum|restore --latest/);
     }
   });
 
-  test('tells of a lost quorum when the voters are down', async () => {
+  test('reports quorum loss when the voters are down', async () => {
     const voters = cluster.members.filter((member) => member !== learner);
     await Promise.all(voters.map((member) => member.kill()));
     const access = cluster.access({ endpoints: [learner.endpoint], requestTimeoutMs: 2_000, dialTimeoutMs: 1_000 });
@@ -53,12 +53,12 @@ describe.each(['3.5', '3.6'] as const)('a learner of etcd %s as the only endpoin
   });
 });
 
-test('with a login, a learner cannot help, because it takes none: the error asks for a voter', async () => {
+test('a learner cannot authenticate users, so the error asks for a voter', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3, learner: true, auth: true, proxies: true });
   const learner = cluster.members.at(-1)!;
   await expect(lookAtCluster(cluster.access({ endpoints: [learner.endpoint] }))).rejects.toMatchObject({
     code: 'learner',
-    hint: expect.stringContaining('name a voter with --endpoints') as string,
+    hint: expect.stringContaining('specify a voter with --endpoints') as string,
   });
   for (const member of cluster.members.filter((one) => one !== learner)) {
     const proxy = cluster.proxyOf(member);

@@ -7,7 +7,7 @@ import { encode, integer } from '../../support/wire.ts';
 
 const HOLDER = { holder: 'us', purpose: 'test', since: '' };
 
-test('a key that is renewed for weeks leaves no signals behind', async () => {
+test('renewing a key does not leak abort signals', async () => {
   await using member = await startFakeMember();
   const client = new CoordinationClient({
     name: 'prod',
@@ -30,7 +30,7 @@ test('a key that is renewed for weeks leaves no signals behind', async () => {
       expect(await key.renew(signal)).toBe('renewed');
       expect(await key.otherHolder(signal)).toBeUndefined();
     }
-    // Node keeps those of AbortSignal.timeout in AbortSignal.any until their time is over, and a nested one for ever.
+    // Node retains an AbortSignal.timeout inside AbortSignal.any until it fires, and a nested one forever.
     expect(queryObjects(AbortSignal, { format: 'count' }) - before).toBeLessThan(10);
   } finally {
     client.close();

@@ -1,4 +1,7 @@
-/** A process of its own that takes the lock, says so, and holds it until it is killed. Run by coordination.test.ts: ENDPOINT TTL_SECONDS. */
+/**
+ * A child process of coordination.test.ts that acquires the lock, prints the outcome, and holds the lock until it is
+ * killed. Arguments: ENDPOINT TTL_SECONDS.
+ */
 import { openCoordination } from '../../../src/etcd/coordination.ts';
 
 const [endpoint = '', ttl = '3'] = process.argv.slice(2);

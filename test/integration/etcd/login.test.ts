@@ -13,7 +13,7 @@ import { startTcpProxy } from '../../support/tcp-proxy.ts';
 import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 import { drain } from './drain.ts';
 
-/** Seconds that a token lives here without being used. */
+/** The lifetime of an unused token, in seconds. */
 const TOKEN_TTL = 2;
 
 describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
@@ -35,7 +35,7 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
     });
   });
 
-  test('fault 14: a user without the root role is told that it is missing', async () => {
+  test('the error for a user without the root role names the missing role', async () => {
     const access = cluster.access({ user: 'reader', password: () => 'secret' });
     await withClient(access, async (client) => {
       await expect(drain(client.snapshot())).rejects.toMatchObject({
@@ -46,19 +46,19 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
     });
   });
 
-  test('a wrong password is refused once, without the password in the error', async () => {
+  test('a wrong password is rejected, and the error does not contain it', async () => {
     const access = cluster.access({ password: () => 'hunter2' });
     const error: unknown = await lookAtCluster(access).then(
       () => undefined,
       (thrown: unknown) => thrown,
     );
-    // 3.4 and early 3.5 answer Status to anybody, so there only the snapshot fails.
+    // etcd 3.4 and early 3.5 serve Status without authentication, so only the snapshot fails there.
     const refused = error ?? (await withClient(access, (client) => drain(client.snapshot())).catch((thrown: unknown) => thrown));
-    expect(refused).toMatchObject({ code: 'login-failed', message: expect.stringContaining('refuses user root') as string });
+    expect(refused).toMatchObject({ code: 'login-failed', message: expect.stringContaining('rejected user root') as string });
     expect(JSON.stringify(refused, Object.getOwnPropertyNames(refused))).not.toContain('hunter2');
   });
 
-  test('a password that ends in a space is sent with it, and the refusal names the space', async () => {
+  test('a trailing space is sent as part of the password, and the hint mentions it on rejection', async () => {
     await cluster.etcdctl(['user', 'add', 'spacious:secret ']);
     await cluster.etcdctl(['user', 'grant-role', 'spacious', 'root']);
     const snapshotAs = (user: string, password: string): Promise<unknown> =>
@@ -68,21 +68,21 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
       code: 'login-failed',
       hint: expect.stringContaining('ends with a space') as string,
     });
-    await expect(snapshotAs('root', 'other')).rejects.toMatchObject({ hint: 'check the user and the password' });
+    await expect(snapshotAs('root', 'other')).rejects.toMatchObject({ hint: 'check the user name and password' });
   });
 
-  test('a user that etcd gave no password is told apart from a wrong password', async () => {
+  test('a user without a password in etcd is distinguished from a wrong password', async () => {
     await cluster.etcdctl(['user', 'add', 'certified', '--no-password']);
     await withClient(cluster.access({ user: 'certified', password: () => 'secret' }), async (client) => {
       await expect(drain(client.snapshot())).rejects.toMatchObject({
         code: 'login-failed',
-        message: expect.stringContaining('refuses a password for user certified') as string,
+        message: expect.stringContaining('rejected the password of user certified') as string,
         hint: expect.stringContaining('client certificate') as string,
       });
     });
   });
 
-  test('no user where one is needed is an error of its own', async () => {
+  test('a missing user has its own error when etcd requires one', async () => {
     const access = cluster.access({ user: undefined, password: undefined });
     await withClient(access, async (client) => {
       await expect(drain(client.snapshot())).rejects.toMatchObject({
@@ -92,8 +92,8 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
     });
   });
 
-  // Both wait for a token to expire.
-  test.concurrent('fault 15: an expired token is replaced by one login, for calls and for streams', async () => {
+  // Both tests wait for a token to expire.
+  test.concurrent('an expired token is replaced with a single authentication, for calls and for streams', async () => {
     let logins = 0;
     const access = cluster.access({
       password: () => {
@@ -112,7 +112,7 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
     });
   });
 
-  test.concurrent('fault 15: a token that expires during the stream does not end it', async () => {
+  test.concurrent('a token that expires during a stream does not interrupt it', async () => {
     await withClient(cluster.access(), async (client) => {
       const size = (await client.status()).dbSize;
       const started = performance.now();
@@ -131,7 +131,7 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
     });
   });
 
-  test('a change of users makes tokens old, and a new one is taken', async () => {
+  test('a token that a change of users invalidated is replaced', async () => {
     await withClient(cluster.access(), async (client) => {
       await client.linearizableRead();
       await cluster.etcdctl(['user', 'add', `other-${createHash('sha1').update(minor).digest('hex').slice(0, 6)}:secret`]);
@@ -141,7 +141,7 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
   });
 });
 
-test('a password login without quorum is an error of its own, and a live token still gets its snapshot', async () => {
+test('password authentication without quorum has its own error, and a valid token still gets a snapshot', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3, auth: true });
   const access = cluster.access({ requestTimeoutMs: 2_000 });
   const survivor = cluster.members[0]!;
@@ -162,14 +162,14 @@ test('a password login without quorum is an error of its own, and a live token s
   }
 });
 
-test('a token from before a restore, for which etcd answers nothing, is replaced after the first silence', async () => {
+test('a token from before a restore, to which etcd never responds, is replaced after the first timeout', async () => {
   const folder = temporaryFolder('restored-login');
   const [snapshot, dataDir] = [join(folder, 'snapshot.db'), join(folder, 'data')];
   await using cluster = await startCluster({ minor: '3.6', auth: true });
   await using proxy = await startTcpProxy(cluster.endpoints[0]!);
   await withClient(cluster.access({ endpoints: [proxy.endpoint], requestTimeoutMs: 2_000 }), async (client) => {
     await cluster.etcdctl(['snapshot', 'save', snapshot]);
-    // The restored cluster begins with a lower index than that of the login.
+    // The restored cluster starts at a lower raft index than that of the token.
     for (let write = 0; write < 50; write++) await cluster.etcdctl(['put', '/a', String(write)]);
     await client.linearizableRead();
     await run(program('etcdutl', '3.6'), ['snapshot', 'restore', snapshot, '--data-dir', dataDir]);
@@ -185,13 +185,13 @@ test('a token from before a restore, for which etcd answers nothing, is replaced
       );
       await delay(500);
     }
-    // The first call only finds that the connection has ended.
+    // The first call only detects that the connection was closed.
     expect(answers, answers.join()).toEqual(['unreachable', expect.stringMatching(/^(timeout|read)$/), 'read']);
   });
   removeFolder(folder);
 });
 
-test('a user in the configuration does no harm while authentication is off', async () => {
+test('a configured user is harmless while authentication is disabled', async () => {
   await using cluster = await startCluster({ minor: '3.6' });
   await withClient(cluster.access({ user: 'root', password: () => 'root' }), async (client) => {
     expect(await drain(client.snapshot())).toMatchObject({ whole: true });
@@ -199,11 +199,11 @@ test('a user in the configuration does no harm while authentication is off', asy
 });
 
 test.each([false, true])(
-  'an endpoint of another cluster takes the login from nobody, although it is named first (authentication there: %s)',
+  'an endpoint of a different cluster does not break authentication, even if it is listed first (authentication there: %s)',
   async (auth) => {
     await using cluster = await startCluster({ minor: '3.6', auth: true });
     await using stranger = await startCluster({ minor: '3.6', auth });
-    // A member makes a token wait that names a later raft index than its own; what began anew is behind.
+    // A member blocks on a token with a raft index above its own, and a new cluster is behind.
     await cluster.fill({ keys: 100, valueBytes: 10 });
     const endpoints = [stranger.endpoints[0]!, cluster.endpoints[0]!];
     const access = cluster.access({ endpoints });
@@ -213,7 +213,7 @@ test.each([false, true])(
         await Promise.all([theirs.linearizableRead(), ours.linearizableRead(), ours.memberList(), theirs.status()]);
         expect(await drain(ours.snapshot())).toMatchObject({ whole: true });
       }
-      // Also when nobody has been asked before.
+      // The same holds when no endpoint has been queried before.
       await withClient(cluster.access({ endpoints: endpoints.toReversed() }), async (client) => {
         expect(client.endpoint).toBe(cluster.endpoints[0]);
         expect(await drain(client.snapshot())).toMatchObject({ whole: true });
@@ -228,7 +228,7 @@ test.each([false, true])(
   },
 );
 
-test('an endpoint of another cluster that knows no such user keeps nobody from logging in', async () => {
+test('an endpoint of a different cluster that does not know the user does not prevent authentication', async () => {
   await using cluster = await startCluster({ minor: '3.6', auth: true });
   await using stranger = await startCluster({ minor: '3.6', auth: true });
   await cluster.etcdctl(['user', 'add', 'operator:secret']);

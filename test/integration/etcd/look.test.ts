@@ -9,7 +9,7 @@ import { startCluster } from '../../support/cluster.ts';
 import { type FakeMember, startFakeMember } from '../../support/fake-member.ts';
 import { drain } from './drain.ts';
 
-test('fault 3: of a dead, a learner and healthy endpoints the healthy and the learner are used, the dead one is reported once', async () => {
+test('healthy members and a learner are used, and a dead member is reported once', async () => {
   await using cluster = await startCluster({ minor: '3.5', members: 3, learner: true });
   await cluster.fill({ keys: 50, valueBytes: 1_000 });
   const dead = (await cluster.followers())[0]!;
@@ -19,7 +19,7 @@ test('fault 3: of a dead, a learner and healthy endpoints the healthy and the le
   expect(view.quorum).toBe(true);
   expect(view.members).toHaveLength(4);
   expect(remarksOf(view).filter((remark) => remark.includes(dead.endpoint))).toHaveLength(1);
-  expect(remarksOf(view)[0]).toMatch(new RegExp(`^${dead.name} does not answer`));
+  expect(remarksOf(view)[0]).toMatch(new RegExp(`^${dead.name} does not respond`));
   expect(chooseMembers(view, 'leader').map((candidate) => candidate.status.role)).toEqual(['leader', 'follower', 'learner']);
   const [learner] = chooseMembers(view, 'learner');
   expect(learner).toMatchObject({ status: { role: 'learner' }, secondRate: [] });
@@ -28,21 +28,21 @@ test('fault 3: of a dead, a learner and healthy endpoints the healthy and the le
   client.close();
 });
 
-test('one configured endpoint is enough to find all, unless discovery is off', async () => {
+test('one configured endpoint is enough to discover all members, unless discovery is off', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3 });
   const endpoints = [cluster.endpoints[0]!];
   const all = await lookAtCluster(cluster.access({ endpoints }));
   expect(names(all)).toEqual(['m1', 'm2', 'm3']);
   const alone = await lookAtCluster(cluster.access({ endpoints, discover: false }));
   expect(names(alone)).toEqual(['m1']);
-  // The same member under two addresses is one member.
+  // A member with two addresses counts once.
   const twice = await lookAtCluster(
     cluster.access({ endpoints: [endpoints[0]!, endpoints[0]!.replace('127.0.0.1', 'localhost')], discover: false }),
   );
   expect(names(twice)).toEqual(['m1']);
 });
 
-test('a frozen member costs one deadline, and only once', async () => {
+test('a hung member costs a single deadline', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3 });
   const frozen = (await cluster.followers())[0]!;
   frozen.pause();
@@ -56,43 +56,43 @@ test('a frozen member costs one deadline, and only once', async () => {
   frozen.resume();
 });
 
-test('a member that is cut off from the others is not taken for a lost quorum', async () => {
+test('a partitioned member is not mistaken for quorum loss', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3, wires: true });
   const alone = (await cluster.followers())[0]!;
   await cluster.isolate(alone);
-  // etcd itself gives up after 5 s and two election timeouts.
+  // etcd's own request timeout is 5 s plus two election timeouts.
   const client = new MemberClient(cluster.access({ requestTimeoutMs: 20_000 }), alone.endpoint);
   try {
     await expect(client.linearizableRead()).rejects.toMatchObject({
       code: 'request-timed-out',
-      hint: expect.stringContaining('cut off') as string,
+      hint: expect.stringContaining('partitioned') as string,
     });
   } finally {
     client.close();
   }
 });
 
-describe('members that play a part', () => {
-  test('fault 12: a member of another cluster than most is left out and named', async () => {
+describe('with fake members', () => {
+  test('a member whose cluster ID differs from the majority is ignored and reported', async () => {
     await using a = await startFakeMember({ clusterId: 0xaan, memberId: 1n });
     await using b = await startFakeMember({ clusterId: 0xaan, memberId: 2n, status: { leader: 1n } });
     await using c = await startFakeMember({ clusterId: 0xccn, memberId: 3n });
     const view = await lookAtCluster(access([a, b, c]));
     expect(view.clusterId).toBe(0xaan);
-    expect(remarksOf(view)).toContain(`ignoring ${c.endpoint}: a member of another cluster answers there (cc, not aa)`);
+    expect(remarksOf(view)).toContain(`ignoring ${c.endpoint}: a member of a different cluster responds there (cc, not aa)`);
     expect(chooseMembers(view, 'leader').map((candidate) => candidate.status.endpoint)).not.toContain(c.endpoint);
   });
 
-  test('fault 12: cluster ids without a majority stop the run, all named', async () => {
+  test('cluster IDs without a majority fail the probe, and the error names all of them', async () => {
     await using a = await startFakeMember({ clusterId: 0xaan, memberId: 1n });
     await using b = await startFakeMember({ clusterId: 0xbbn, memberId: 2n });
     await expect(lookAtCluster(access([a, b]))).rejects.toMatchObject({
       code: 'cluster-ids-disagree',
-      message: expect.stringMatching(new RegExp(`${a.endpoint} of aa.*${b.endpoint} of bb`)) as string,
+      message: expect.stringMatching(new RegExp(`${a.endpoint} belongs to aa.*${b.endpoint} belongs to bb`)) as string,
     });
   });
 
-  test('advertised addresses that must not be dialled are ignored, each with its reason', async () => {
+  test('advertised addresses that must not be dialed are skipped, each with a reason', async () => {
     await using here = await startFakeMember({ memberId: 1n });
     here.members = [
       { id: 1n, name: 'here', clientUrls: [here.endpoint] },
@@ -102,14 +102,14 @@ describe('members that play a part', () => {
     ];
     const view = await lookAtCluster(access([here], { discover: true }));
     expect(view.notes).toEqual([
-      'not asking http://0.0.0.0:2379, which anywhere advertises: it names no machine',
-      'not asking https://10.0.0.3:2379, which secure advertises: its scheme is not the configured http',
-      expect.stringContaining('not asking unix://etcd.sock:0, which socket advertises'),
+      'skipping http://0.0.0.0:2379, advertised by anywhere: it is a wildcard address',
+      'skipping https://10.0.0.3:2379, advertised by secure: its scheme is not the configured http',
+      expect.stringContaining('skipping unix://etcd.sock:0, advertised by socket'),
     ]);
     expect(absentOf(view)).toEqual([]);
   });
 
-  test('an advertised address that leads to another member names no member', async () => {
+  test('a member is unreachable if a different member responds at its advertised address', async () => {
     await using here = await startFakeMember({ memberId: 1n });
     here.members = [
       { id: 1n, name: 'here', clientUrls: [here.endpoint] },
@@ -119,11 +119,11 @@ describe('members that play a part', () => {
     expect(names(view)).toEqual(['here']);
     expect(view.members[1]).toMatchObject({
       reachable: false,
-      error: { message: expect.stringContaining('another member answers at') as string },
+      error: { message: expect.stringContaining('a different member responds at') as string },
     });
   });
 
-  test('the password is said to no http endpoint where another is https', async () => {
+  test('the password is never sent to an http endpoint if another endpoint is https', async () => {
     await using plain = await startFakeMember({ memberId: 1n });
     const mixed = { ...access([plain]), endpoints: [plain.endpoint, 'https://127.0.0.1:1'], user: 'root', password: () => 'secret' };
     const client = new MemberClient(mixed, plain.endpoint);
@@ -133,7 +133,7 @@ describe('members that play a part', () => {
     expect(plain.calls.every((call) => call.metadata.get('token').length === 0)).toBe(true);
   });
 
-  test('nothing that fails is asked a second time', async () => {
+  test('a failed request is not retried', async () => {
     await using member = await startFakeMember({ memberId: 1n });
     member.answers.set('etcdserverpb.Maintenance/Status', () => new Promise<never>(() => {}));
     const client = new MemberClient({ ...access([member]), requestTimeoutMs: 1_500 }, member.endpoint);
@@ -142,7 +142,7 @@ describe('members that play a part', () => {
     expect(member.count('etcdserverpb.Maintenance/Status')).toBe(1);
   });
 
-  test('when no endpoint answers, every endpoint is named', async () => {
+  test('when no endpoint responds, the error names every endpoint', async () => {
     const silent: ClusterAccess = { ...access([]), endpoints: ['127.0.0.1:1', '127.0.0.1:2'] };
     await expect(lookAtCluster(silent)).rejects.toMatchObject({
       code: 'unreachable',

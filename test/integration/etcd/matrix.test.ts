@@ -7,7 +7,7 @@ import { type Cluster, startCluster } from '../../support/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { drain } from './drain.ts';
 
-describe.each(minorsUnderTest())('fault 16: etcd %s', (minor) => {
+describe.each(minorsUnderTest())('etcd %s', (minor) => {
   let cluster: Cluster;
   let client: MemberClient;
 
@@ -21,7 +21,7 @@ describe.each(minorsUnderTest())('fault 16: etcd %s', (minor) => {
     await cluster?.stop();
   });
 
-  test('a member tells its status', async () => {
+  test('a member reports its status', async () => {
     const status = await client.status();
     const known = await cluster.members[0]!.status();
     expect(status).toMatchObject({
@@ -34,12 +34,12 @@ describe.each(minorsUnderTest())('fault 16: etcd %s', (minor) => {
     });
     expect(status.version).toMatch(`${minor}.`);
     expect(status.raftAppliedIndex).toBeGreaterThan(0n);
-    // The storage version and the quota came with 3.6.
+    // The storage version and the quota were added in 3.6.
     expect(status.storageVersion === undefined).toBe(minor < '3.6');
     expect(status.dbSizeQuota === undefined).toBe(minor < '3.6');
   });
 
-  test.each([false, true])('the member list is told, linearizable: %s', async (linearizable) => {
+  test.each([false, true])('the member list is returned, linearizable: %s', async (linearizable) => {
     const { members, clusterId } = await client.memberList({ linearizable });
     const status = await client.status();
     expect(clusterId).toBe(status.clusterId);
@@ -50,7 +50,7 @@ describe.each(minorsUnderTest())('fault 16: etcd %s', (minor) => {
     expect(await client.linearizableRead()).toBeGreaterThan(0);
   });
 
-  test('alarms are told with and without raft', async () => {
+  test('alarms are reported with and without raft', async () => {
     await cluster.raiseAlarm('NOSPACE', cluster.members[0]!);
     const { memberId, alarms } = await client.status();
     expect(alarms).toEqual([{ type: 'NOSPACE', memberId }]);
@@ -59,12 +59,12 @@ describe.each(minorsUnderTest())('fault 16: etcd %s', (minor) => {
     expect((await client.status()).alarms).toEqual([]);
   });
 
-  test('a member hashes its records at a revision, and says with which compact revision', async () => {
+  test('a member hashes its records at a revision, and reports its compact revision', async () => {
     const { memberId, clusterId, revision } = await client.status();
     const limits = { timeoutMs: 10_000 };
     const first = await client.hashKv(revision, limits);
     expect(first).toMatchObject({ memberId, clusterId, compactRevision: -1n, currentRevision: revision });
-    // Told since 3.6.
+    // etcd reports the hash revision since 3.6.
     expect(first.hashRevision).toBe(minor < '3.6' ? undefined : revision);
     const asked = await cluster.etcdctl(['endpoint', 'hashkv', `--rev=${revision}`, '--write-out=json']);
     expect((JSON.parse(asked) as { HashKV: { hash: number } }[])[0]!.HashKV.hash).toBe(first.hash);
@@ -76,21 +76,21 @@ describe.each(minorsUnderTest())('fault 16: etcd %s', (minor) => {
     await expect(client.hashKv(revision - 2n, limits)).rejects.toMatchObject({ code: 'revision-compacted' });
   });
 
-  test('a snapshot comes whole, with the storage version from 3.6 on', async () => {
+  test('a snapshot arrives intact, with the storage version since 3.6', async () => {
     let taken = await drain(client.snapshot());
-    // etcd writes the storage version some time after its start.
+    // etcd writes the storage version some time after startup.
     if (minor >= '3.6') await until(async () => (taken = await drain(client.snapshot())).version !== undefined, 'no storage version');
     const { bytes, announced, version, whole } = taken;
     expect(whole).toBe(true);
     expect(bytes).toBe(announced + 32);
-    // Only now: what is not yet committed to the database file does not count.
+    // Check the sizes only now, because they exclude writes that are not yet committed to the database file.
     const { dbSize, dbSizeInUse } = await client.status();
     expect(dbSize).toBeGreaterThan(2_000_000);
     expect(dbSizeInUse).toBeGreaterThan(2_000_000);
     expect(version === undefined).toBe(minor < '3.6');
   });
 
-  test('the cluster is seen with the names of its members', async () => {
+  test('a probe returns the cluster with the names of its members', async () => {
     const view = await lookAtCluster(cluster.access());
     expect(view).toMatchObject({ quorum: true, notes: [], members: [{ reachable: true, status: { name: 'm1' } }] });
   });

@@ -1,5 +1,8 @@
 // @programs etcd etcd-3.6
-/** Several etcds that report one cluster id, and often one member id: machines that were each started with defaults, restored alone, or cut off by force. */
+/**
+ * Tests separate clusters that report the same cluster ID, and often the same member ID. This happens when hosts are
+ * each started with defaults, restored individually, or split off with --force-new-cluster.
+ */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { remarksOf } from '../../../src/etcd/view.ts';
@@ -22,8 +25,8 @@ interface Alone extends AsyncDisposable {
 }
 
 /**
- * Each with etcd's default name, peer URL and token.
- * @param prepare makes the data directory; else nothing was ever written
+ * Starts standalone members, each with etcd's default name, peer URL and token.
+ * @param prepare creates the data directory; without it, the members start empty
  */
 async function startAlone(minor: EtcdMinor, count: number, prepare?: (dataDir: string) => Promise<unknown>): Promise<Alone> {
   const folder = temporaryFolder('alone');
@@ -58,34 +61,37 @@ function accessTo(endpoints: readonly string[]): ClusterAccess {
   return { name: 'test', endpoints, requestTimeoutMs: 5_000, dialTimeoutMs: 2_000, streamIdleTimeoutMs: 10_000, discover: true };
 }
 
-/** All endpoints are named, whatever stands between them. */
+/** Matches an error that names all endpoints, with any text between them. */
 function refusal(endpoints: readonly string[]): object {
   return { code: 'separate-clusters', message: expect.stringMatching(new RegExp(endpoints.join('.*'))) as string };
 }
 
-test.each(minorsUnderTest())('three etcds %s that were each started with defaults are refused, all named', async (minor) => {
-  await using alone = await startAlone(minor, 3);
-  const { endpoints } = alone;
-  const { signal } = new AbortController();
-  await expect(lookAtCluster(accessTo(endpoints))).rejects.toMatchObject(refusal(endpoints));
-  const keys = new KeysClient(accessTo(endpoints));
-  await expect(keys.read([Buffer.from('a')], signal)).rejects.toMatchObject(refusal(endpoints));
-  keys.close();
+test.each(minorsUnderTest())(
+  'three instances of etcd %s that were each started with defaults are refused, and all are named',
+  async (minor) => {
+    await using alone = await startAlone(minor, 3);
+    const { endpoints } = alone;
+    const { signal } = new AbortController();
+    await expect(lookAtCluster(accessTo(endpoints))).rejects.toMatchObject(refusal(endpoints));
+    const keys = new KeysClient(accessTo(endpoints));
+    await expect(keys.read([Buffer.from('a')], signal)).rejects.toMatchObject(refusal(endpoints));
+    keys.close();
 
-  const status = await called(['status', '--endpoints', endpoints.join(',')]);
-  for (const endpoint of endpoints) expect(status.stdout).toContain(endpoint);
-  expect(status).toMatchObject({
-    code: 1,
-    stdout: expect.stringMatching(/separate etcds.*\nhint: name only members of one etcd/) as string,
-  });
-  // No key was written to find out.
-  for (const endpoint of endpoints) {
-    const { members } = await lookAtCluster(accessTo([endpoint]));
-    expect(members).toMatchObject([{ reachable: true, status: { revision: 1n } }]);
-  }
-});
+    const status = await called(['status', '--endpoints', endpoints.join(',')]);
+    for (const endpoint of endpoints) expect(status.stdout).toContain(endpoint);
+    expect(status).toMatchObject({
+      code: 1,
+      stdout: expect.stringMatching(/separate clusters.*\nhint: specify members of only one cluster/) as string,
+    });
+    // The detection wrote no key.
+    for (const endpoint of endpoints) {
+      const { members } = await lookAtCluster(accessTo([endpoint]));
+      expect(members).toMatchObject([{ reachable: true, status: { revision: 1n } }]);
+    }
+  },
+);
 
-test('machines that were each restored alone from one backup are not called restored, and no backup is taken of any', async () => {
+test('hosts that were restored individually from one backup fail the restore check, and a backup of them is refused', async () => {
   await using source = await startCluster({ minor: '3.6' });
   await source.fill({ keys: 50, valueBytes: 100 });
   const folder = temporaryFolder('separate');
@@ -107,14 +113,14 @@ test('machines that were each restored alone from one backup are not called rest
     await expect(checked).rejects.toMatchObject({ ...refusal(endpoints), hint: expect.stringContaining('restore all of them') as string });
 
     const backup = await called(['backup', '--to', join(folder, 'store'), '--endpoints', endpoints.join(',')]);
-    expect(backup).toMatchObject({ code: 14, stderr: expect.stringContaining('separate etcds') as string });
+    expect(backup).toMatchObject({ code: 14, stderr: expect.stringContaining('separate clusters') as string });
     expect(await called(['backup', '--to', join(folder, 'store'), '--endpoints', endpoints[0]!])).toMatchObject({ code: 0 });
   } finally {
     removeFolder(folder);
   }
 });
 
-test.each(minorsUnderTest())('several addresses of one member of etcd %s are one member, while clients write', async (minor) => {
+test.each(minorsUnderTest())('several addresses of one member of etcd %s count as one member while clients write', async (minor) => {
   await using cluster = await startCluster({ minor, members: 3 });
   await using proxy = await startTcpProxy(cluster.endpoints[0]!);
   const [first] = cluster.endpoints;
@@ -128,7 +134,7 @@ test.each(minorsUnderTest())('several addresses of one member of etcd %s are one
   await writer.stop();
 });
 
-test.each(['3.4', '3.7'] as const)('members of etcd %s are one cluster also while the leadership moves', async (minor) => {
+test.each(['3.4', '3.7'] as const)('members of etcd %s count as one cluster during leadership transfers', async (minor) => {
   await using cluster = await startCluster({ minor, members: 3 });
   const moved = new AbortController();
   const moves = (async () => {
@@ -144,13 +150,13 @@ test.each(['3.4', '3.7'] as const)('members of etcd %s are one cluster also whil
 });
 
 test.each(minorsUnderTest())(
-  'a member of etcd %s that was made a cluster of its own by force is refused beside the others',
+  'a member of etcd %s that was split off with --force-new-cluster is refused alongside the others',
   async (minor) => {
     await using cluster = await startCluster({ minor, members: 3 });
     const [taken, other] = await cluster.followers();
     await taken!.stop();
     const [peer] = (await freePorts(1)) as [number];
-    // At its old address, where the others still look for it.
+    // Start it at its old address, which is still in the member list of the others.
     const { endpoint } = taken!;
     const flags = [`--name=${taken!.name}`, `--data-dir=${taken!.dataDir}`, '--force-new-cluster'];
     const alone = startProcess(program('etcd', minor), [
@@ -166,11 +172,11 @@ test.each(minorsUnderTest())(
       );
       const endpoints = [other!.endpoint, endpoint];
       await expect(lookAtCluster(accessTo(endpoints))).rejects.toMatchObject(refusal(endpoints));
-      // Where it is not configured the others are the cluster that they were, and it is none of them.
+      // If its address is not configured, the other members form the original cluster and it is a stray.
       const view = await lookAtCluster(accessTo([other!.endpoint]));
       expect(view.members.filter(({ reachable }) => reachable)).toHaveLength(2);
       expect(remarksOf(view)).toContainEqual(
-        expect.stringMatching(new RegExp(`^ignoring ${endpoint}, .*: another etcd with the same cluster id answers there$`)),
+        expect.stringMatching(new RegExp(`^ignoring ${endpoint}, .*: a separate cluster with the same cluster ID responds there$`)),
       );
       expect(view.strays).toMatchObject([{ endpoint, advertisedBy: taken!.name, removed: false }]);
       expect(view.members.find(({ name }) => name === taken!.name)).toMatchObject({ reachable: false });

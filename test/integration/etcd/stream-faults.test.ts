@@ -22,7 +22,7 @@ describe('a snapshot stream of a real cluster', () => {
   });
   afterAll(() => cluster?.stop());
 
-  test('fault 1: a member killed in the middle is an error that names the bytes, and the next candidate delivers', async () => {
+  test('killing the member mid-stream gives an error with the byte counts, and the next candidate succeeds', async () => {
     const access = cluster.access();
     const [first, second] = chooseMembers(await lookAtCluster(access), 'follower');
     const victim = cluster.members.find((member) => member.endpoint === first!.status.endpoint)!;
@@ -41,7 +41,7 @@ describe('a snapshot stream of a real cluster', () => {
     await victim.restart();
   });
 
-  test('fault 2: the leader changes in the middle and the snapshot completes, no newer than the status after it', async () => {
+  test('the snapshot completes when the leader changes mid-stream, and the revision does not go back', async () => {
     const leader = await cluster.leader();
     const [target] = await cluster.followers();
     const client = new MemberClient(cluster.access(), leader.endpoint);
@@ -59,7 +59,7 @@ describe('a snapshot stream of a real cluster', () => {
     client.close();
   });
 
-  test('fault 6: a stopped member is given up after the idle timeout, not sooner', async () => {
+  test('a paused member is abandoned after the idle timeout, not sooner', async () => {
     const victim = (await cluster.followers())[0]!;
     const client = new MemberClient(cluster.access({ streamIdleTimeoutMs: 1_500 }), victim.endpoint);
     let stoppedAt = 0;
@@ -71,7 +71,7 @@ describe('a snapshot stream of a real cluster', () => {
             stoppedAt = performance.now();
           }
         }),
-      ).rejects.toMatchObject({ code: 'snapshot-stalled', message: expect.stringContaining('no byte for 1500 ms') as string });
+      ).rejects.toMatchObject({ code: 'snapshot-stalled', message: expect.stringContaining('no data for 1500 ms') as string });
       expect(performance.now() - stoppedAt).toBeGreaterThan(1_450);
     } finally {
       victim.resume();
@@ -79,7 +79,7 @@ describe('a snapshot stream of a real cluster', () => {
     }
   });
 
-  test('our own slowness is no stall', async () => {
+  test('a slow consumer does not count as a stall', async () => {
     const client = new MemberClient(cluster.access({ streamIdleTimeoutMs: 3_000 }), cluster.endpoints[0]!);
     let paused = false;
     const slow = (async function* () {
@@ -93,7 +93,7 @@ describe('a snapshot stream of a real cluster', () => {
     client.close();
   });
 
-  test('a limit on the rate holds', async () => {
+  test('the rate limit is respected', async () => {
     const client = new MemberClient(cluster.access(), cluster.endpoints[0]!);
     const started = performance.now();
     const { bytes } = await drain(client.snapshot({ maxRate: 20 * MIB }));
@@ -102,10 +102,10 @@ describe('a snapshot stream of a real cluster', () => {
     client.close();
   });
 
-  test('whoever stops reading ends the read transaction on the member', async () => {
+  test('closing the stream early closes the read transaction on the member', async () => {
     const member = cluster.members[0]!;
     const client = new MemberClient(cluster.access(), member.endpoint);
-    // The figure is renewed at commits only, and the backend itself always keeps one open.
+    // The metric is updated only at commits, and the backend always keeps one transaction open itself.
     const writer = cluster.writer({ perSecond: 50 });
     await until(() => writer.counters().written > 20, 'nothing is written');
     for await (const batch of client.snapshot()) {
@@ -118,7 +118,7 @@ describe('a snapshot stream of a real cluster', () => {
     client.close();
   });
 
-  test('a signal ends it as interrupted', async () => {
+  test('an abort signal interrupts the stream', async () => {
     const stop = new AbortController();
     const client = new MemberClient(cluster.access(), cluster.endpoints[0]!);
     await expect(drain(client.snapshot({ signal: stop.signal, maxRate: 10 * MIB }), () => stop.abort())).rejects.toMatchObject({
@@ -128,7 +128,7 @@ describe('a snapshot stream of a real cluster', () => {
     client.close();
   });
 
-  test('a connection reset on the way is a cut', async () => {
+  test('a connection reset mid-stream is reported as snapshot-cut', async () => {
     const proxy = await startTcpProxy(cluster.endpoints[0]!);
     const client = new MemberClient(cluster.access(), proxy.endpoint);
     const cut = proxy.cutAfter(5 * MIB);
@@ -139,7 +139,7 @@ describe('a snapshot stream of a real cluster', () => {
     await proxy.close();
   });
 
-  test('an address that swallows packets is unreachable after the dial timeout', async () => {
+  test('an address that drops packets is unreachable after the dial timeout', async () => {
     const proxy = await startTcpProxy(cluster.endpoints[0]!);
     proxy.blackhole();
     const client = new MemberClient(cluster.access({ dialTimeoutMs: 500, requestTimeoutMs: 30_000 }), proxy.endpoint);
@@ -152,24 +152,24 @@ describe('a snapshot stream of a real cluster', () => {
   });
 });
 
-describe('a member that plays a fault', () => {
+describe('a fake member with a fault', () => {
   const database = Buffer.alloc(8 * MIB, 7);
 
-  test('empty messages for ever are a stall, not progress', async () => {
+  test('an endless stream of empty messages is a stall, not progress', async () => {
     await using member = await startFakeMember({ snapshot: { database, emptyBlobs: Infinity, emptyAt: 2 * MIB } });
     const client = new MemberClient(accessTo(member.endpoint), member.endpoint);
     await expect(drain(client.snapshot())).rejects.toMatchObject({ code: 'snapshot-stalled' });
     client.close();
   });
 
-  test('silence after some bytes is a stall', async () => {
+  test('a stream that stops sending data is a stall', async () => {
     await using member = await startFakeMember({ snapshot: { database, stallAt: MIB } });
     const client = new MemberClient(accessTo(member.endpoint), member.endpoint);
     await expect(drain(client.snapshot())).rejects.toMatchObject({ code: 'snapshot-stalled' });
     client.close();
   });
 
-  test('a status in the middle is a cut that says what the member said', async () => {
+  test("an error status mid-stream is reported as snapshot-cut with the member's message", async () => {
     await using member = await startFakeMember({ snapshot: { database, failAt: { bytes: MIB, details: 'disk on fire' } } });
     const client = new MemberClient(accessTo(member.endpoint, 10_000), member.endpoint);
     await expect(drain(client.snapshot())).rejects.toMatchObject({
@@ -179,7 +179,7 @@ describe('a member that plays a fault', () => {
     client.close();
   });
 
-  test('an end in good order before the trailer is handed on as it is: the trailer is judged elsewhere', async () => {
+  test('a clean end before the trailer is passed on unchanged, because the trailer is verified elsewhere', async () => {
     await using member = await startFakeMember({ snapshot: { database, omitTrailer: true } });
     const client = new MemberClient(accessTo(member.endpoint, 10_000), member.endpoint);
     expect(await drain(client.snapshot())).toMatchObject({ whole: false, bytes: database.length, announced: database.length });
@@ -187,18 +187,18 @@ describe('a member that plays a fault', () => {
   });
 });
 
-test('without quorum a member still tells its status and gives its snapshot', async () => {
+test('without quorum a member still reports its status and serves a snapshot', async () => {
   await using cluster = await startCluster({ minor: '3.5', members: 3 });
   await cluster.fill({ keys: 100, valueBytes: 1_000 });
   await cluster.members[1]!.kill();
   await cluster.members[2]!.kill();
   const access = cluster.access();
-  await until(async () => !(await lookAtCluster(access)).quorum, 'the survivor still knows a leader');
+  await until(async () => !(await lookAtCluster(access)).quorum, 'the survivor still reports a leader');
   const view = await lookAtCluster(access);
-  expect(remarksOf(view).filter((remark) => remark.includes('does not answer'))).toHaveLength(2);
+  expect(remarksOf(view).filter((remark) => remark.includes('does not respond'))).toHaveLength(2);
   const [candidate, ...others] = chooseMembers(view, 'leader');
   expect(others).toEqual([]);
-  expect(candidate!.secondRate).toContain('the cluster has no quorum: writes that only lost members had are missing');
+  expect(candidate!.secondRate).toContain('the cluster has no quorum: writes that reached only the lost members are missing');
   const client = new MemberClient(access, candidate!.status.endpoint);
   expect(await drain(client.snapshot())).toMatchObject({ whole: true });
   await expect(client.linearizableRead()).rejects.toMatchObject({ code: expect.stringMatching(/timeout|no-quorum/) as string });

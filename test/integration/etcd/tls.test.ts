@@ -12,7 +12,7 @@ import { type FakeMember, startFakeMember } from '../../support/fake-member.ts';
 import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 import { drain } from './drain.ts';
 
-describe('a real etcd that wants client certificates', () => {
+describe('a real etcd that requires client certificates', () => {
   let folder: string;
   let certificates: TestCertificates;
   let cluster: Cluster;
@@ -28,13 +28,13 @@ describe('a real etcd that wants client certificates', () => {
     removeFolder(folder);
   });
 
-  test('a certificate of the trusted CA takes a snapshot', async () => {
+  test('a certificate from the trusted CA can take a snapshot', async () => {
     await withClient(cluster.access(), async (client) => {
       expect(await drain(client.snapshot())).toMatchObject({ whole: true });
     });
   });
 
-  test('CA, certificate and key may be saved as Windows does, in UTF-16 or with a byte order mark', async () => {
+  test('CA, certificate and key may use Windows encodings: UTF-16, or a byte order mark', async () => {
     const { caFile, certFile, keyFile } = cluster.access().tls!;
     for (const encoding of ['utf16le', 'utf8'] as const) {
       const saved = (path: string): string => {
@@ -49,14 +49,14 @@ describe('a real etcd that wants client certificates', () => {
     }
   });
 
-  test('the lock is taken with the same certificate', async () => {
+  test('the lock is acquired with the same certificate', async () => {
     const coordination = openCoordination(cluster.access(), { keyPrefix: '/etcd-warden' });
     const result = await coordination.lock('a test');
     expect(result.outcome).toBe('held');
     await coordination.close();
   });
 
-  test('an endpoint without scheme is https as soon as a CA is configured', async () => {
+  test('an endpoint without a scheme uses https if a CA is configured', async () => {
     const access = cluster.access({ endpoints: [cluster.endpoints[0]!.replace('https://', '')] });
     await withClient(access, async (client) => {
       expect(client.endpoint).toBe(cluster.endpoints[0]);
@@ -64,7 +64,7 @@ describe('a real etcd that wants client certificates', () => {
     });
   });
 
-  test('fault 40: no client certificate, and one that nobody trusts, are told apart from other failures', async () => {
+  test('a missing, expired or untrusted client certificate is distinguished from other failures', async () => {
     await withClient(cluster.access({ tls: { caFile: certificates.tls.caFile } }), async (client) => {
       await expect(client.status()).rejects.toMatchObject({
         code: 'tls-failed',
@@ -76,7 +76,7 @@ describe('a real etcd that wants client certificates', () => {
     await withClient(cluster.access({ tls: { caFile: certificates.tls.caFile, ...expired } }), async (client) => {
       await expect(client.status()).rejects.toMatchObject({
         code: 'tls-failed',
-        message: expect.stringContaining('our client certificate has expired') as string,
+        message: expect.stringContaining('the client certificate has expired') as string,
       });
     });
     const strange = certificates.write('strange', createAuthority('nobody').issue({ commonName: 'root' }));
@@ -85,7 +85,7 @@ describe('a real etcd that wants client certificates', () => {
     });
   });
 
-  test('fault 40: https to a member that speaks no TLS, and http to one that does, come with the hint to change the scheme', async () => {
+  test('https to a member without TLS, and http to a member with TLS, give a hint to change the scheme', async () => {
     await using plain = await startCluster({ minor: '3.6' });
     await withClient(cluster.access({ endpoints: [plain.endpoints[0]!.replace('http:', 'https:')] }), async (client) => {
       await expect(client.status()).rejects.toMatchObject({ code: 'unreachable', hint: expect.stringContaining('http://') as string });
@@ -96,24 +96,27 @@ describe('a real etcd that wants client certificates', () => {
   });
 });
 
-test.each(['3.4', '3.6'] as const)('etcd %s: a client certificate whose common name is no user is told as that', async (minor) => {
-  const folder = temporaryFolder('tls');
-  try {
-    const certificates = writeCertificates(folder, { clientCertRequired: true });
-    await using cluster = await startCluster({ minor, tls: certificates.tls, auth: true });
-    const pair = certificates.write('unknown', certificates.authority.issue({ commonName: 'unknown' }));
-    const access = cluster.access({ user: undefined, password: undefined, tls: { caFile: certificates.tls.caFile, ...pair } });
-    await withClient(access, async (client) => {
-      await expect(drain(client.snapshot())).rejects.toMatchObject({
-        code: 'login-failed',
-        message: expect.stringContaining('does not know the user that the client certificate names') as string,
-        hint: expect.stringContaining('--no-password') as string,
+test.each(['3.4', '3.6'] as const)(
+  'etcd %s: the error explains that the common name of the client certificate is not a user',
+  async (minor) => {
+    const folder = temporaryFolder('tls');
+    try {
+      const certificates = writeCertificates(folder, { clientCertRequired: true });
+      await using cluster = await startCluster({ minor, tls: certificates.tls, auth: true });
+      const pair = certificates.write('unknown', certificates.authority.issue({ commonName: 'unknown' }));
+      const access = cluster.access({ user: undefined, password: undefined, tls: { caFile: certificates.tls.caFile, ...pair } });
+      await withClient(access, async (client) => {
+        await expect(drain(client.snapshot())).rejects.toMatchObject({
+          code: 'login-failed',
+          message: expect.stringContaining('does not know the user named in the client certificate') as string,
+          hint: expect.stringContaining('--no-password') as string,
+        });
       });
-    });
-  } finally {
-    removeFolder(folder);
-  }
-});
+    } finally {
+      removeFolder(folder);
+    }
+  },
+);
 
 describe('server certificates', () => {
   let folder: string;
@@ -129,7 +132,7 @@ describe('server certificates', () => {
     removeFolder(folder);
   });
 
-  /** A member that shows the given server certificate. */
+  /** Starts a fake member that presents the given server certificate. */
   async function serve(server: { certFile: string; keyFile: string }): Promise<string> {
     member = await startFakeMember({
       tls: { caFile: certificates.tls.caFile, serverCertFile: server.certFile, serverKeyFile: server.keyFile },
@@ -138,7 +141,7 @@ describe('server certificates', () => {
     return member.endpoint;
   }
 
-  test('fault 40: an expired one', async () => {
+  test('an expired certificate is rejected', async () => {
     const expired = certificates.authority.issue({
       commonName: 'etcd',
       names: ['127.0.0.1'],
@@ -157,13 +160,13 @@ describe('server certificates', () => {
     });
   });
 
-  test('fault 40: one for another name, unless the server name says which', async () => {
+  test('a certificate for a different host name is rejected, unless serverName matches it', async () => {
     const elsewhere = certificates.authority.issue({ commonName: 'etcd', names: ['etcd.example'] });
     const endpoint = await serve(certificates.write('elsewhere', elsewhere));
     await withClient(access(endpoint, { caFile: certificates.tls.caFile }), async (client) => {
       await expect(client.status()).rejects.toMatchObject({
         code: 'tls-failed',
-        message: expect.stringContaining('another name') as string,
+        message: expect.stringContaining('a different host name') as string,
       });
     });
     await withClient(access(endpoint, { caFile: certificates.tls.caFile, serverName: 'etcd.example' }), async (client) => {
@@ -172,7 +175,7 @@ describe('server certificates', () => {
     });
   });
 
-  test('fault 40: one of an unknown CA, unless verification is off', async () => {
+  test('a certificate from an unknown CA is rejected, unless verification is off', async () => {
     const endpoint = await serve({ certFile: certificates.tls.serverCertFile, keyFile: certificates.tls.serverKeyFile });
     for (const tls of [{ caFile: certificates.strangeCaFile }, undefined]) {
       await withClient(access(endpoint, tls), async (client) => {
@@ -200,7 +203,7 @@ describe('server certificates', () => {
     });
   });
 
-  test('fault 40: files that are replaced while it runs count from the next call on, the CA too', async () => {
+  test('files that are replaced at runtime take effect with the next call, including the CA', async () => {
     const endpoint = await serve({ certFile: certificates.tls.serverCertFile, keyFile: certificates.tls.serverKeyFile });
     const caFile = join(folder, 'rotating-ca.crt');
     copyFileSync(certificates.strangeCaFile, caFile);
@@ -214,7 +217,7 @@ describe('server certificates', () => {
     });
   });
 
-  test('fault 40: a pair caught half-way through its rotation keeps the last good one in use', async () => {
+  test('the last valid key pair stays in use while a rotation is half done', async () => {
     const endpoint = await serve({ certFile: certificates.tls.serverCertFile, keyFile: certificates.tls.serverKeyFile });
     const pair = certificates.write('rotating', certificates.authority.issue({ commonName: 'root' }));
     await withClient(access(endpoint, { caFile: certificates.tls.caFile, ...pair }), async (client) => {
@@ -227,7 +230,7 @@ describe('server certificates', () => {
     });
   });
 
-  test('files that are missing, or no PEM, are named', async () => {
+  test('the error names files that are missing or not in PEM format', async () => {
     const endpoint = await serve({ certFile: certificates.tls.serverCertFile, keyFile: certificates.tls.serverKeyFile });
     const missing = join(folder, 'missing.crt');
     await withClient(access(endpoint, { caFile: missing }), async (client) => {
@@ -239,7 +242,7 @@ describe('server certificates', () => {
     await withClient(access(endpoint, { caFile: certificates.tls.caFile, certFile, keyFile }), async (client) => {
       await expect(client.status()).rejects.toMatchObject({
         code: 'tls-failed',
-        message: `the private key ${keyFile} does not belong to the certificate ${certFile}`,
+        message: `the private key ${keyFile} does not match the certificate ${certFile}`,
       });
     });
     const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });

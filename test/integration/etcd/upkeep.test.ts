@@ -1,5 +1,5 @@
 // @programs etcd etcd-3.6
-/** What maintenance asks of real clusters, on every release that counts. */
+/** Tests the requests that maintenance sends to real clusters, on every supported release. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { MemberClient } from '../../../src/etcd/member.ts';
 import { openUpkeep, type Upkeep } from '../../../src/etcd/upkeep.ts';
@@ -29,10 +29,10 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     await cluster?.stop();
   });
 
-  test('H10: the compact revision is told before and after a compaction, which a second one finds done', async () => {
+  test('the compact revision is reported before and after a compaction, and compacting to an older revision is a no-op', async () => {
     await cluster.fill({ keys: 400, valueBytes: 20_000, prefix: '/a/' });
     await cluster.etcdctl(['del', '/a/', '--prefix']);
-    // History is never compacted to the head: what the last revisions free is not much.
+    // History is never compacted to the latest revision, because the last revisions free little space.
     for (const value of ['1', '2', '3']) await upkeep.writeKey('/b', value);
     expect(await upkeep.compactRevision()).toBe(0n);
     const { revision } = await client.status();
@@ -42,7 +42,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     await expect(upkeep.compact(revision + 100n, { timeoutMs: 30_000 })).rejects.toMatchObject({ code: 'revision-future' });
   });
 
-  test('H1: what was compacted counts as free after three more compactions, although nobody writes; defragmentation gives it back, by one request', async () => {
+  test('compacted space counts as free after three more compactions without writes, and one Defragment request reclaims it', async () => {
     const { revision } = await client.status();
     for (const left of [2n, 1n, 0n]) await upkeep.compact(revision - left, { timeoutMs: 30_000 });
     const before = await client.status();
@@ -53,7 +53,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     expect(cluster.proxyOf(cluster.members[0]!).calls(DEFRAGMENT)).toBe(1);
   });
 
-  test('H4: a member that is not the one that was meant is not asked', async () => {
+  test('Defragment is not sent to a member with an unexpected ID', async () => {
     const { memberId } = await client.status();
     const proxy = cluster.proxyOf(cluster.members[0]!);
     const before = proxy.calls(DEFRAGMENT);
@@ -63,18 +63,18 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     expect(proxy.calls(DEFRAGMENT)).toBe(before + 1);
   });
 
-  test('H3: a Defragment whose answer is lost is not sent again', async () => {
+  test('Defragment is not retried when its response is lost', async () => {
     const proxy = cluster.proxyOf(cluster.members[0]!);
     const before = proxy.calls(DEFRAGMENT);
     proxy.intercept(DEFRAGMENT, { cut: true });
     await expect(client.defragment()).rejects.toMatchObject({ code: 'unreachable' });
     proxy.heal();
-    // Longer than the pause before a connection is made anew.
+    // This takes longer than the reconnect delay.
     await client.linearizableRead();
     expect(proxy.calls(DEFRAGMENT)).toBe(before + 1);
   });
 
-  test('H2: who gives up waits no longer, and the request is not sent again', async () => {
+  test('an aborted Defragment returns immediately and is not retried', async () => {
     const proxy = cluster.proxyOf(cluster.members[0]!);
     const before = proxy.calls(DEFRAGMENT);
     const held = proxy.hold(DEFRAGMENT);
@@ -87,14 +87,14 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     expect(proxy.calls(DEFRAGMENT)).toBe(before + 1);
   });
 
-  test('H12: NOSPACE is disarmed by the id of the member, CORRUPT stays, and id 0 is refused', async () => {
+  test('NOSPACE is disarmed by member ID, CORRUPT stays active, and ID 0 is refused', async () => {
     const member = cluster.members[0]!;
     const { memberId } = await member.status();
     await cluster.raiseAlarm('NOSPACE', member);
     await expect(upkeep.writeKey('/etcd-warden/test', 'x')).rejects.toMatchObject({ code: 'no-space' });
     await expect(upkeep.provePut('/etcd-warden/probe')).rejects.toMatchObject({ code: 'no-space' });
     await expect(client.disarmNoSpace(0n)).rejects.toMatchObject({ code: 'refused' });
-    // Only now: since 3.6 nothing else is told while it is armed.
+    // Raise CORRUPT only now: since 3.6, etcd reports no other error while it is active.
     await cluster.raiseAlarm('CORRUPT', member);
     await client.disarmNoSpace(memberId + 1n);
     expect(await client.alarms()).toHaveLength(2);
@@ -103,7 +103,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     await cluster.disarmAlarms();
   });
 
-  test('keys of ours are written, read, proved and found', async () => {
+  test('our own keys can be written, read and found, and a test write leaves no key behind', async () => {
     await upkeep.writeKey('/etcd-warden/test', 'x');
     expect(await upkeep.readKey('/etcd-warden/test')).toBe('x');
     expect(await upkeep.exists('/etcd-warden/test')).toBe(true);
@@ -119,7 +119,7 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
   beforeAll(async () => {
     cluster = await startCluster({ minor, auth: true });
     await cluster.fill({ keys: 300, valueBytes: 10_000 });
-    // A user of our own keys and nothing else.
+    // This user may access only our own keys.
     await cluster.etcdctl(['user', 'add', 'warden:secret']);
     await cluster.etcdctl(['role', 'add', 'warden']);
     await cluster.etcdctl(['role', 'grant-permission', 'warden', 'readwrite', '/etcd-warden/', '--prefix']);
@@ -127,12 +127,12 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
   });
   afterAll(() => cluster?.stop());
 
-  test('a user with the root role may do everything, with a token that the member has forgotten too', async () => {
+  test('a user with the root role may do everything, even after the member has lost the token', async () => {
     const access = cluster.access();
     await using(access, async (client, upkeep) => {
       const { revision, memberId } = await client.status();
       await cluster.members[0]!.restart();
-      // Never sent again, not even with a better token: so it must come with a good one.
+      // Defragment is never retried, not even with a new token, so it must be sent with a valid one.
       await client.defragment();
       expect(await upkeep.compact(revision, { timeoutMs: 30_000 })).toBe('compacted');
       expect(await upkeep.compactRevision()).toBe(revision);
@@ -141,7 +141,7 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
     });
   });
 
-  test('a user without it learns the compact revision and writes our keys', async () => {
+  test('a user without the root role reads the compact revision and writes our keys', async () => {
     await using(cluster.access({ user: 'warden', password: () => 'secret' }), async (_, upkeep) => {
       expect(await upkeep.compactRevision()).toBeGreaterThan(0n);
       await upkeep.provePut('/etcd-warden/probe');
@@ -152,13 +152,13 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
       });
       await expect(upkeep.provePut('/other')).rejects.toMatchObject({ message: 'user warden may not write /other' });
     });
-    // Keys of another prefix are none of its business, so there it is not told.
+    // The user may not read keys under a different prefix, so the compact revision is unknown there.
     const stranger = openUpkeep(cluster.access({ user: 'warden', password: () => 'secret' }), { keyPrefix: '/elsewhere' });
     expect(await stranger.compactRevision()).toBeUndefined();
     stranger.close();
   });
 
-  test('H14: what needs the root role says so', async () => {
+  test('requests that need the root role report that it is missing', async () => {
     const lacks = (method: string): object => ({
       code: 'permission-denied',
       message: `user warden lacks the root role, which ${method} needs`,
@@ -167,7 +167,7 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
     await using(cluster.access({ user: 'warden', password: () => 'secret' }), async (client, upkeep) => {
       const { memberId, revision } = await client.status();
       await expect(client.defragment()).rejects.toMatchObject(lacks('Defragment'));
-      // Of the others, 3.4 asks for it since 3.4.42 only (CVE-2026-33413).
+      // etcd 3.4 requires the role for the other requests only since 3.4.42 (CVE-2026-33413).
       if (minor === '3.4') return;
       await expect(client.moveLeader(memberId)).rejects.toMatchObject(lacks('MoveLeader'));
       await expect(client.disarmNoSpace(memberId)).rejects.toMatchObject(lacks('Alarm'));
@@ -187,7 +187,7 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
   }
 });
 
-test.each(minorsUnderTest())('a leader of etcd %s that cannot hand over is not waited for longer than an election takes', async (minor) => {
+test.each(minorsUnderTest())('a stuck leadership transfer on etcd %s times out after about one election', async (minor) => {
   await using cluster = await startCluster({ minor, members: 3 });
   const leader = await cluster.leader();
   const [frozen] = await cluster.followers();
@@ -209,21 +209,21 @@ describe('three members and a learner', () => {
   });
   afterAll(() => cluster?.stop());
 
-  test('the leader hands over to the voter that is named, and nobody else can', async () => {
+  test('the leader transfers leadership to the given voter, and no other member can', async () => {
     const leader = await cluster.leader();
     const [target, bystander] = await cluster.followers();
     const { memberId } = await target!.status();
     await asking(bystander!.endpoint, (client) =>
       expect(client.moveLeader(memberId)).rejects.toMatchObject({
         code: 'refused',
-        message: expect.stringContaining('does not lead') as string,
+        message: expect.stringContaining('is not the leader') as string,
       }),
     );
     await asking(leader.endpoint, (client) => client.moveLeader(memberId));
-    await until(async () => (await cluster.leader()) === target, 'the leadership did not move');
+    await until(async () => (await cluster.leader()) === target, 'leadership was not transferred');
   });
 
-  test('H13: a learner refuses to be defragmented or led to', async () => {
+  test('a learner rejects defragmentation and cannot become the leader', async () => {
     const learner = cluster.members[3]!;
     await asking(learner.endpoint, (client) => expect(client.defragment()).rejects.toMatchObject({ code: 'learner' }));
     const { memberId } = await learner.status();
@@ -232,7 +232,7 @@ describe('three members and a learner', () => {
     );
   });
 
-  test('the cluster is asked through whoever answers: neither a dead endpoint nor a learner stands in the way', async () => {
+  test('requests go to any responding voter, past a dead endpoint and a learner', async () => {
     await cluster.fill({ keys: 100, valueBytes: 10_000 });
     const [voter] = await cluster.followers();
     const endpoints = ['http://127.0.0.1:1', cluster.members[3]!.endpoint, voter!.endpoint];
@@ -244,12 +244,12 @@ describe('three members and a learner', () => {
     upkeep.close();
   });
 
-  test('H11: Compact asked of another member again is answered when that member has deleted everything too', async () => {
+  test('a repeated Compact on another member returns only when that member has finished compacting too', async () => {
     await cluster.fill({ keys: 25_000, valueBytes: 10, prefix: '/small/' });
-    // The first hundred keys again and again: many revisions, few keys.
+    // Overwrite the same keys repeatedly, to get many revisions of few keys.
     const metrics = openMetrics(cluster.access(), { url: undefined, caFile: undefined, certFile: undefined, keyFile: undefined });
     let met = false;
-    // On a busy machine the follower may be done before anybody looks.
+    // On a busy host the follower may finish before the first poll.
     for (let round = 0; round < 10 && !met; round++) {
       for (let seed = 2; seed < 12; seed++) await cluster.fill({ keys: 2_500, valueBytes: 10, prefix: '/small/', seed: 10 * round + seed });
       const [leader, follower] = [await cluster.leader(), (await cluster.followers())[0]!];
@@ -269,7 +269,7 @@ describe('three members and a learner', () => {
     expect(met).toBe(true);
   });
 
-  test('without a quorum a compaction is refused in time, and the compact revision is not known', async () => {
+  test('without quorum a compaction fails quickly, and the compact revision is unknown', async () => {
     const [victim, survivor, other] = [await cluster.leader(), ...(await cluster.followers())];
     await Promise.all([victim.kill(), other!.kill()]);
     const upkeep = openUpkeep(cluster.access({ requestTimeoutMs: 1_000, dialTimeoutMs: 500 }));
@@ -278,7 +278,7 @@ describe('three members and a learner', () => {
       code: expect.stringMatching(/^(timeout|no-quorum)$/) as string,
     });
     expect(await upkeep.compactRevision()).toBeUndefined();
-    // Of the minute that a compaction is given.
+    // This is well below the compaction timeout of one minute.
     expect(performance.now() - started).toBeLessThan(20_000);
     upkeep.close();
     await asking(survivor!.endpoint, async (client) => expect((await client.status()).alarms).toEqual([]));

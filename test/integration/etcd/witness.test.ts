@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** A program of a user, with a client that is not ours, uses the cluster while etcd-warden works on it. */
+/** An application with a third-party etcd client uses the cluster while etcd-warden works on it. */
 import { join } from 'node:path';
 import { Etcd3 } from 'etcd3';
 import { expect, test, vi } from 'vitest';
@@ -14,7 +14,7 @@ import { temporaryFolder } from '../../support/watchdog.ts';
 
 const TTL_SECONDS = 20;
 
-test('a lease, a lock, an election and a watch outlast a backup, a defragmentation and a new member, and a restore has their data', async () => {
+test('a lease, a lock, an election and a watch survive a backup, a defragmentation and a member replacement, and a restore has their data', async () => {
   const folder = temporaryFolder('witness');
   await using cluster = await startCluster({ minor: '3.6', members: 3, changing: true });
   await using systemd = await fakeSystemd(folder);
@@ -40,7 +40,7 @@ test('a lease, a lock, an election and a watch outlast a backup, a defragmentati
     const access = ['--endpoints', cluster.endpoints.join(',')];
     const store = join(folder, 'store');
     await write();
-    // Its three pauses together are longer than the leases: these last only if they are renewed meanwhile.
+    // The three settle periods together exceed the TTL, so the leases survive only if they are renewed in the meantime.
     expect(await called(['defrag', '--all', '--yes', '--settle', '7s', ...access])).toMatchObject({ code: 0 });
     await write();
     const member = cluster.members[2]!;
@@ -59,13 +59,13 @@ test('a lease, a lock, an election and a watch outlast a backup, a defragmentati
 
     await until(
       () => seen.at(-1) === count,
-      () => `the watch saw ${seen.join(', ')}`,
+      () => `the watch received ${seen.join(', ')}`,
     );
     expect(seen).toEqual([1, 2, 3, 4]);
     expect(lost).toEqual([]);
     expect(await client.get('/witness/alive').string()).toBe('yes');
     expect(await election.leader()).toBe('first');
-    // Another one cannot take the lock.
+    // The lock is still held, so a second attempt fails.
     await expect(client.lock('work').ttl(TTL_SECONDS).acquire()).rejects.toThrow('lock');
     await lock.release();
 

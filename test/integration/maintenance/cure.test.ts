@@ -1,5 +1,5 @@
 // @programs etcd etcd-3.6
-/** Clusters that are full for the reasons for which they are full in practice, cured by one command or by the daemon, both with their defaults. */
+/** Tests NOSPACE recovery with default settings, by one command or by the daemon, on clusters that are full for realistic reasons. */
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { minorsUnderTest } from '../../../tools/programs.ts';
@@ -29,8 +29,8 @@ beforeEach(() => {
 });
 
 /**
- * 100 KB to one key again and again, until etcd accepts no more. Larger values leave so many free pages that now and
- * then a defragmentation alone makes enough room.
+ * Overwrites one key with 100 KB values until etcd rejects writes. Larger values leave so many free pages that a
+ * defragmentation alone sometimes frees enough space.
  */
 async function overwrite(cluster: Cluster): Promise<void> {
   const value = Buffer.alloc(100_000, 'x');
@@ -57,7 +57,7 @@ async function expectCured(cluster: Cluster, said: string): Promise<void> {
 }
 
 describe.each(minorsUnderTest())('one command, etcd %s', (minor) => {
-  test('H25, H12: cures a cluster whose whole history is minutes old, and says how much of it is gone, while writers go on', async () => {
+  test('recovers a cluster whose entire history is minutes old while clients write, and reports how much history was removed', async () => {
     await using cluster = await startCluster({ minor, members: 3, quotaBackendBytes: QUOTA, proxies: true });
     await overwrite(cluster);
     const watching = watchDefrags(cluster);
@@ -66,9 +66,9 @@ describe.each(minorsUnderTest())('one command, etcd %s', (minor) => {
     const said = result.stdout + result.stderr;
     expect(result.code, said).toBe(0);
     const before = writer.counters().written;
-    await until(() => writer.counters().written > before + 5, 'the writers do not get on');
+    await until(() => writer.counters().written > before + 5, 'writes did not resume');
     await writer.stop();
-    // Compacted, each member defragmented, disarmed last; the put that proved it is gone, and the record is there for any daemon.
+    // The order is compact, defragment each member, disarm. The test key is deleted, and any daemon can read the record.
     expect(said).toMatch(/^compact [^]*(?:^defrag [^]*){3}^disarm /m);
     expect(await cluster.etcdctl(['get', '/etcd-warden/probe'])).toBe('');
     expect(await cluster.etcdctl(['get', '/etcd-warden/maintenance/default'])).toMatch(/"disarmedMs":\d/);
@@ -78,7 +78,7 @@ describe.each(minorsUnderTest())('one command, etcd %s', (minor) => {
   });
 });
 
-test('one command cures a cluster whose keys were all deleted at once, so that the newest revision is what frees them, and names the bugs of 3.4', async () => {
+test('one command recovers a cluster whose keys were all deleted in the latest revision, and names the bugs of 3.4', async () => {
   await using cluster = await startCluster({ minor: '3.4', members: 3, quotaBackendBytes: QUOTA, proxies: true });
   await cluster.exhaustQuota();
   await cluster.etcdctl(['del', '', '--prefix']);
@@ -92,7 +92,7 @@ test('one command cures a cluster whose keys were all deleted at once, so that t
   for (const member of cluster.members) expect((await member.status()).dbSize).toBeLessThan(0.1 * QUOTA);
 });
 
-test('a cluster full of live keys: no member is frozen in vain, the text says what to delete, and the command that it prints cures it then', async () => {
+test('with a quota full of live keys no member is defragmented, the output says what to delete, and the printed command then recovers', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3, quotaBackendBytes: QUOTA, proxies: true });
   await cluster.exhaustQuota();
   const watching = watchDefrags(cluster);
@@ -101,7 +101,7 @@ test('a cluster full of live keys: no member is frozen in vain, the text says wh
   const live =
     /^NOSPACE: [^\n]*\n[\d.]+ MiB are in use: (?:more than )?[\d.]+ MiB live \(\d+ keys\)[^]*1\. delete keys that are not needed, or raise the quota/;
   let said = '';
-  // The live keys are counted for a moment only, which may be too short on a busy machine.
+  // Live keys are counted only briefly, which may be too short on a busy host.
   await until(
     async () => live.test((said = await status())),
     () => said,
@@ -110,7 +110,7 @@ test('a cluster full of live keys: no member is frozen in vain, the text says wh
   for (const way of ['--dry-run', '--yes']) {
     const refused = await ask('defrag', '--all', way);
     expect(refused).toMatchObject({ code: 14, stdout: expect.stringContaining('(live-data)') });
-    expect(refused.stdout).toContain('hint: delete keys');
+    expect(refused.stdout).toContain('hint: delete unneeded keys');
   }
   expect(watching.frozen).toEqual([]);
   await cluster.etcdctl(['del', '', '--prefix']);
@@ -123,14 +123,14 @@ test('a cluster full of live keys: no member is frozen in vain, the text says wh
   for (const member of cluster.members) expect((await member.status()).dbSize).toBeLessThan(0.1 * QUOTA);
 });
 
-describe('a daemon with its defaults', () => {
+describe('a daemon with default settings', () => {
   const daemonOf = (cluster: Cluster, maintenance = {}): ReturnType<typeof startDaemon> =>
     startDaemon({
       clusters: { main: { endpoints: cluster.endpoints, backup: { schedule: 'off' }, maintenance } },
       stores: { disk: { type: 'local', path: join(folder, 'store') } },
     });
 
-  test('cures a cluster of one member', async () => {
+  test('recovers a single-member cluster', async () => {
     await using cluster = await startCluster({ minor: '3.4', quotaBackendBytes: QUOTA });
     await overwrite(cluster);
     await using daemon = await daemonOf(cluster);
@@ -142,7 +142,7 @@ describe('a daemon with its defaults', () => {
     await expectCured(cluster, daemon.output());
   });
 
-  test('keeps the history that a person wants kept, and says so; a command goes over it', async () => {
+  test('keeps the history that the operator configured and logs why, while a command overrides the setting', async () => {
     await using cluster = await startCluster({ minor: '3.6', quotaBackendBytes: QUOTA });
     await overwrite(cluster);
     await using daemon = await daemonOf(cluster, { emergencyKeepRevisions: 10_000 });
@@ -171,7 +171,7 @@ describe('a daemon with its defaults', () => {
   });
 });
 
-test('H5: a snapshot that is being read is waited for before anything is compacted, and its member is not frozen beside it', async () => {
+test('recovery waits for a running snapshot stream before it compacts or defragments', async () => {
   await using cluster = await startCluster({ minor: '3.4', members: 3, quotaBackendBytes: QUOTA, proxies: true });
   await exhaustByHistory(cluster);
   const [read] = await cluster.followers();
@@ -186,7 +186,7 @@ test('H5: a snapshot that is being read is waited for before anything is compact
   });
   await Promise.race([waiting.promise, cured]);
   expect(watching.frozen).toEqual([]);
-  // Nothing is compacted yet: the first revision can still be read.
+  // Nothing is compacted yet, so an old revision can still be read.
   await cluster.etcdctl(['get', '/history/', '--prefix', '--limit=1', `--rev=${revision - 1n}`]);
   stream.close();
   const round = await cured;

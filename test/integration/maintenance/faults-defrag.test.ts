@@ -1,5 +1,5 @@
 // @programs etcd etcd-3.6
-/** What may happen to a cluster of three while a member of it is defragmented. */
+/** Tests faults in a three-member cluster while one member is being defragmented. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { RoundResult } from '../../../src/maintenance/types.ts';
 import { minorsUnderTest } from '../../../tools/programs.ts';
@@ -42,7 +42,10 @@ function defragged({ actions }: RoundResult): string[] {
   return actions.filter(({ action }) => action === 'defrag').map(({ member }) => member ?? '');
 }
 
-/** Kills the first of them that is frozen. @returns which one that was */
+/**
+ * Kills the first of the members that is defragmented.
+ * @returns a function that returns the killed member
+ */
 function killedWhileFrozen(members: readonly Member[]): () => Member | undefined {
   let victim: Member | undefined;
   for (const member of members) {
@@ -74,7 +77,7 @@ describe('three members of 3.6', () => {
     await expectHealthy(cluster);
   });
 
-  test('H4: a member killed while it is frozen ends the round; the next one does all three after the backoff, and the dead one came back whole', async () => {
+  test('killing a member during its defragmentation fails the round; after the backoff the next round does all three, and the member is intact', async () => {
     const killed = killedWhileFrozen(await cluster.followers());
     const round = await subject.maintain(ROUTINE);
     expectOutcome(round, 'failed');
@@ -94,7 +97,7 @@ describe('three members of 3.6', () => {
     expectCareful(watching);
   });
 
-  test('H1: the leader that was moved to is lost before the old one is defragmented: nothing more is frozen', async () => {
+  test('if the new leader is lost before the old leader is defragmented, no further member is defragmented', async () => {
     const old = await cluster.leader();
     let lost: Member | undefined;
     cluster.proxyOf(old).intercept(MOVE_LEADER, {
@@ -115,7 +118,7 @@ describe('three members of 3.6', () => {
     expectCareful(watching);
   });
 
-  test('H1: a new leader while a follower is frozen: the round goes on around it', async () => {
+  test('the round continues when the leader changes while a follower is defragmented', async () => {
     const [leader, followers] = [await cluster.leader(), await cluster.followers()];
     let moved: Member | undefined;
     watching.after = async (frozen) => {
@@ -126,12 +129,12 @@ describe('three members of 3.6', () => {
     const round = await subject.maintain(ALL);
     expectOutcome(round, 'done');
     expect(defragged(round).sort()).toEqual(['m1', 'm2', 'm3']);
-    // The one that leads now comes last, whoever led before.
+    // The current leader comes last, regardless of which member was the leader before.
     expect(defragged(round).at(-1)).toBe(moved!.name);
     expectCareful(watching);
   });
 
-  test('H1: leadership that moves onto the member in the instant in which it is asked: seen, survived, nothing frozen at the same time', async () => {
+  test('the round survives when a member becomes the leader just as it is defragmented, and no defragmentations overlap', async () => {
     const leader = await cluster.leader();
     watching.before = async (asked) => {
       watching.before = undefined;
@@ -145,7 +148,7 @@ describe('three members of 3.6', () => {
     expectCareful(watching);
   });
 
-  test('H4: with a member cut off from its peers, though clients reach it, nothing is frozen; when it is back everything is done', async () => {
+  test('nothing is defragmented while a member is partitioned from its peers but reachable by clients, and the round completes once it is back', async () => {
     const [separated] = await cluster.followers();
     await cluster.isolate(separated!);
     const round = await subject.maintain(ALL);
@@ -158,7 +161,7 @@ describe('three members of 3.6', () => {
     expectCareful(watching);
   });
 
-  test('H4: a leader that is cut off is neither frozen nor believed, and nobody else is frozen either', async () => {
+  test('a partitioned leader is not trusted, and no member is defragmented', async () => {
     const old = await cluster.leader();
     await cluster.isolate(old);
     const round = await subject.maintain(ALL);
@@ -171,7 +174,7 @@ describe('three members of 3.6', () => {
     expectCareful(watching);
   });
 
-  test('H4: a member that is cut off while another is frozen stops the round before the next', async () => {
+  test('a member that is partitioned while another is defragmented stops the round before the next member', async () => {
     const followers = await cluster.followers();
     let separated: Member | undefined;
     watching.before = async (frozen) => {
@@ -190,7 +193,7 @@ describe('three members of 3.6', () => {
 });
 
 test.each(minorsUnderTest())(
-  'H4 and H9: etcd %s killed while it is frozen comes back whole, and the next round ends well',
+  'a member of etcd %s that is killed during its defragmentation comes back intact, and the next round succeeds',
   async (minor) => {
     await using cluster = await startCluster({ minor, members: 3, proxies: true });
     await makeGarbage(cluster, LONG_FREEZE);

@@ -1,5 +1,5 @@
 // @programs etcd-3.5 etcd-3.6 etcd-3.7
-/** Members that stay away for longer than anybody waits, and processes that are killed at every step. */
+/** Tests members that are unavailable for longer than any timeout, and processes that are killed at every step. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { MAINTENANCE_CRASH_POINTS, type CrashPoint } from '../../../src/crash-points.ts';
@@ -25,7 +25,7 @@ import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 const DEFRAGMENT = 'etcdserverpb.Maintenance/Defragment';
 const LOCK = '/etcd-warden/lock';
 const LEASE_SECONDS = 3;
-/** In the order in which a cure of three members comes by them. */
+/** The crash points in the order in which NOSPACE recovery of three members reaches them. */
 const STEPS: readonly CrashPoint[] = [
   'before-compact',
   'after-compact',
@@ -38,7 +38,7 @@ const STEPS: readonly CrashPoint[] = [
   'mid-disarm',
   'after-disarm',
 ];
-/** Twice the lease and then some. */
+/** This is more than twice the lease TTL. */
 const FROZEN_MS = 7_000;
 
 let folder: string;
@@ -59,7 +59,7 @@ describe('three members', () => {
     await makeGarbage(cluster, { ...LONG_FREEZE, seed: ++seed });
   });
 
-  test('H2 and H3: an answer to Defragment that never comes is an alarm and nothing else: sent once, nobody else is touched, and the member is seen to be back', async () => {
+  test('a missing Defragment response only logs errors: the request is sent once, no other member is touched, and the member is detected as back', async () => {
     const held = cluster.members.map((member) => cluster.proxyOf(member).hold(DEFRAGMENT));
     const calls = (): number => cluster.members.reduce((sum, member) => sum + cluster.proxyOf(member).calls(DEFRAGMENT), 0);
     const before = calls();
@@ -73,9 +73,9 @@ describe('three members', () => {
       pace: { alarmMs: 1_500, tellMs: 500 },
     });
     expectOutcome(round, 'failed');
-    expect(round.failure!.message).toContain('never answered its defragmentation');
-    expect(errors).toContainEqual(expect.stringContaining('takes far longer than predicted; maintenance waits'));
-    expect(progress).toContainEqual(expect.stringContaining('far longer than the'));
+    expect(round.failure!.message).toContain('never responded to the defragmentation request');
+    expect(errors).toContainEqual(expect.stringContaining('taking much longer than predicted; waiting for the member'));
+    expect(progress).toContainEqual(expect.stringContaining('much longer than the predicted'));
     expect(calls() - before).toBe(1);
     for (const { release } of held) release();
     for (const member of cluster.members) cluster.proxyOf(member).heal();
@@ -85,7 +85,7 @@ describe('three members', () => {
     await expectHealthy(cluster);
   });
 
-  test('a round that is told to stop while a member is frozen ends at once, says that the member goes on, and leaves lock and others free', async () => {
+  test('a round that is aborted during a defragmentation stops immediately, reports that it continues, releases the lock and spares the other members', async () => {
     const watching = watchDefrags(cluster);
     const stop = new AbortController();
     const release = Promise.withResolvers<void>();
@@ -96,7 +96,7 @@ describe('three members', () => {
     const subject = maintained({ folder, cluster });
     await expect(subject.maintain(ALL, { signal: stop.signal })).rejects.toMatchObject({
       code: 'interrupted',
-      message: expect.stringMatching(/stopped during the defragmentation of m\d, which goes on/) as string,
+      message: expect.stringMatching(/stopped during the defragmentation of m\d, which continues/) as string,
     });
     expect(await cluster.etcdctl(['get', LOCK])).toBe('');
     release.resolve();
@@ -107,7 +107,7 @@ describe('three members', () => {
     await expectHealthy(cluster);
   });
 
-  test('H25: a member that is frozen for longer than the lease costs nobody the lock, and nobody gets in meanwhile', async () => {
+  test('the lock is kept while a member is blocked for longer than the lease TTL, and no other process can start a round', async () => {
     const watching = watchDefrags(cluster);
     const intruder = maintained({ folder: `${folder}/intruder`, cluster });
     let frozen = false;
@@ -133,7 +133,7 @@ describe('three members', () => {
     expect(frozen).toBe(true);
     expect(holders.length).toBeGreaterThan(1);
     for (const holder of holders) expect(holder).toContain(`${process.pid}`);
-    // Refused by what it sees, or by the lock.
+    // The intruder is stopped either by the cluster state or by the lock.
     for (const intrusion of intrusions) expect(JSON.stringify(intrusion)).toMatch(/"locked"|"outcome":"refused"/);
     expect(watching.frozen).toHaveLength(3);
     expectCareful(watching);
@@ -142,7 +142,7 @@ describe('three members', () => {
   });
 });
 
-test('H25: a single member that is frozen for longer than the lease is waited for, asked once, and well afterwards', async () => {
+test('a single member that is blocked for longer than the lease TTL is awaited, gets one request, and is healthy afterwards', async () => {
   await using cluster = await startCluster({ minor: '3.5', proxies: true });
   await makeGarbage(cluster, LONG_FREEZE);
   const watching = watchDefrags(cluster);
@@ -159,7 +159,7 @@ test('H25: a single member that is frozen for longer than the lease is waited fo
   await expectHealthy(cluster);
 });
 
-test('a cure that is killed at every step and started again each time ends as one that was not: each member below its quota, NOSPACE disarmed once', async () => {
+test('NOSPACE recovery that is killed and rerun at every step still completes, with each member below its quota and NOSPACE disarmed', async () => {
   await using cluster = await startCluster({ minor: '3.7', members: 3, quotaBackendBytes: 16 << 20, proxies: true });
   await exhaustByHistory(cluster);
   const watching = watchDefrags(cluster);
@@ -167,7 +167,7 @@ test('a cure that is killed at every step and started again each time ends as on
   const cure = ['defrag', '--all', '--yes', '--config', configPath];
   expect(new Set(STEPS)).toEqual(new Set(MAINTENANCE_CRASH_POINTS));
   for (const point of STEPS) {
-    // Disarmed and killed before that was proved: nothing is left to do, until it is armed once more.
+    // The previous run was killed between disarming and its test write, so nothing is left to do until the alarm is raised again.
     if (point === 'after-disarm') await cluster.raiseAlarm('NOSPACE', await cluster.leader());
     const killed = await runWarden(cure, { env: { ETCD_WARDEN_TEST: '1', ETCD_WARDEN_CRASH_AT: point } });
     expect(killed.signal, `${point}: ${killed.stdout}${killed.stderr}`).toBe('SIGKILL');

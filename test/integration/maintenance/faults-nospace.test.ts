@@ -1,5 +1,5 @@
 // @programs etcd-3.4 etcd-3.5 etcd-3.6
-/** Clusters that are out of space, and alarms that nobody should touch. */
+/** Tests clusters that are out of space, and alarms that must not be disarmed. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
@@ -42,7 +42,7 @@ function kinds({ actions }: RoundResult): string[] {
 }
 
 describe('NOSPACE', () => {
-  test('H25: two processes that nobody elected cure it at once, with writers hammering: one member at a time, and every one below its threshold', async () => {
+  test('two unelected processes recover concurrently under write load, one member at a time, until every member is below its threshold', async () => {
     await using cluster = await startCluster({ minor: '3.5', members: 3, quotaBackendBytes: QUOTA, proxies: true });
     await exhaustByHistory(cluster);
     const watching = watchDefrags(cluster);
@@ -50,17 +50,17 @@ describe('NOSPACE', () => {
     const subjects = ['one', 'two'].map((name) => maintained({ folder: join(folder, name), cluster }));
     const rounds = await Promise.all(subjects.map((subject) => subject.maintain(ROUTINE)));
     expectCareful(watching);
-    // Each may find that the other is at it, at any step: it waits, looks again and goes on.
+    // At any step, a process may find the other one working. It then waits, probes again and continues.
     for (const round of rounds) expect(['done', 'nothing'], JSON.stringify(round)).toContain(round.outcome);
     expect(await cluster.alarms()).toEqual([]);
     const before = writer.counters().written;
-    await until(() => writer.counters().written > before + 10, 'the writer is still refused');
+    await until(() => writer.counters().written > before + 10, 'writes are still rejected');
     await writer.stop();
     for (const member of cluster.members) expect((await member.status()).dbSize).toBeLessThan(QUOTA * 0.8);
     await expectHealthy(cluster);
   });
 
-  test('H25: two daemons that are started after it was armed cure it, one member at a time', async () => {
+  test('two daemons that start after the alarm was raised recover the cluster, one member at a time', async () => {
     await using cluster = await startCluster({ minor: '3.6', members: 3, quotaBackendBytes: QUOTA, proxies: true });
     await exhaustByHistory(cluster);
     const watching = watchDefrags(cluster);
@@ -81,11 +81,11 @@ describe('NOSPACE', () => {
     try {
       await until(
         async () => (await cluster.alarms()).length === 0,
-        () => `NOSPACE is still armed:\n${daemons.map((daemon) => daemon.output().slice(-3_000)).join('\n---\n')}`,
+        () => `NOSPACE is still active:\n${daemons.map((daemon) => daemon.output().slice(-3_000)).join('\n---\n')}`,
         { timeoutMs: 120_000, everyMs: 200 },
       );
       const before = writer.counters().written;
-      await until(() => writer.counters().written > before + 10, 'the writer is still refused');
+      await until(() => writer.counters().written > before + 10, 'writes are still rejected');
     } finally {
       await writer.stop();
       for (const daemon of daemons) await daemon.stop();
@@ -94,7 +94,7 @@ describe('NOSPACE', () => {
     await expectHealthy(cluster);
   });
 
-  test('H26: with a member down it compacts, stops and names the two ways out; --degraded is one; the member that comes back is mended too', async () => {
+  test('with a member down, recovery compacts, stops and suggests two commands; --degraded completes it, and the returning member is recovered too', async () => {
     await using cluster = await startCluster({ minor: '3.6', members: 3, quotaBackendBytes: QUOTA, proxies: true });
     await exhaustByHistory(cluster);
     const watching = watchDefrags(cluster);
@@ -124,18 +124,19 @@ describe('NOSPACE', () => {
     expectOutcome(degraded, 'done');
     expect(await takesPuts(await cluster.leader())).toBe(true);
 
-    // It comes back as full as it was, and arms NOSPACE again with the first large put. There is room, so the daemon disarms again.
+    // The member returns as full as it was, and raises NOSPACE again on the first large put. Space can be freed, so the
+    // daemon disarms again.
     await down!.restart();
     const { memberId } = await down!.status();
     await cluster.fill({ keys: 100, valueBytes: 10_000, compressible: false, prefix: '/again/' }).catch(() => undefined);
-    await until(async () => (await cluster.alarms()).length > 0, 'the member that came back has room');
+    await until(async () => (await cluster.alarms()).length > 0, 'the returning member did not raise NOSPACE');
     expect(await cluster.alarms()).toEqual([{ memberId, type: 'NOSPACE' }]);
     expectOutcome(await subject.maintain(ROUTINE), 'done');
     expect((await down!.status()).dbSize).toBeLessThan(QUOTA * 0.8);
     await expectHealthy(cluster);
   });
 
-  test('with a member down the daemon cures it after a backup, and mends the member that returns above its quota', async () => {
+  test('with a member down, the daemon recovers after a backup, and defragments the member that returns above its quota', async () => {
     // A proxy would accept the connections that a dead member refuses.
     await using cluster = await startCluster({ minor: '3.6', members: 3, quotaBackendBytes: QUOTA });
     await exhaustByHistory(cluster);
@@ -158,7 +159,7 @@ describe('NOSPACE', () => {
 
     await down!.restart();
     await until(async () => (await down!.status()).dbSize >= QUOTA * 0.9, 'the member has no old data');
-    // It counts the pages that the compaction freed only at later commits, and an idle etcd commits nothing.
+    // etcd counts the pages that a compaction freed only at later commits, and an idle etcd commits nothing.
     await until(
       async () => !(await takesPuts(await cluster.leader())) || (await down!.status()).dbSizeInUse < QUOTA * 0.6,
       'the member has not compacted',
@@ -166,13 +167,13 @@ describe('NOSPACE', () => {
     );
     const mended = await subject.maintain(ROUTINE);
     expectOutcome(mended, 'done');
-    // Its first write may have armed NOSPACE again, before or after.
+    // The member's first write may have raised NOSPACE again, before or after the defragmentation.
     expect(mended.actions.filter(({ action }) => action === 'defrag')).toMatchObject([{ member: down!.name }]);
     expect(await cluster.alarms()).toEqual([]);
     await expectHealthy(cluster);
   });
 
-  test('H12: each member is judged by its own quota, and NOSPACE stays armed while one is above its own threshold', async () => {
+  test('each member is evaluated against its own quota, and NOSPACE stays active while any member is above its threshold', async () => {
     await using cluster = await startCluster({ minor: '3.4', members: 3, quotaBackendBytes: 64 * MIB, proxies: true });
     const [small] = await cluster.followers();
     await small!.restart({ flags: [`--quota-backend-bytes=${12 * MIB}`] });
@@ -190,7 +191,7 @@ describe('NOSPACE', () => {
     expect(await cluster.alarms()).toHaveLength(1);
     expect(await takesPuts(small!)).toBe(false);
 
-    // Deletions are accepted.
+    // etcd accepts deletes under NOSPACE.
     for (let part = 0; part < 10; part++) await cluster.etcdctl(['del', `/live/${part}/`, '--prefix']);
     expectOutcome(await subject.maintain(ALL), 'done');
     expectCareful(watching);
@@ -198,13 +199,13 @@ describe('NOSPACE', () => {
   });
 });
 
-test('H12: it is disarmed once in an hour if little is freed, however the clock jumps', async () => {
+test('NOSPACE is disarmed at most once an hour if little space is freed, even when the clock jumps', async () => {
   await using cluster = await startCluster({ minor: '3.6', quotaBackendBytes: QUOTA });
   await cluster.fill({ keys: 600, valueBytes: 10_000, compressible: false, prefix: '/live/' });
   const subject = maintained({ folder, cluster, maintenance: { allowSingleMember: true } });
   await exhaustByHistory(cluster);
   expectOutcome(await subject.maintain(ROUTINE, clockOff(24 * HOUR)), 'done');
-  // A disarming that lies in the future was no disarming.
+  // A disarm that is recorded in the future does not count.
   await exhaustByHistory(cluster);
   expectOutcome(await subject.maintain(ROUTINE), 'done');
   await exhaustByHistory(cluster);
@@ -219,17 +220,17 @@ test('H12: it is disarmed once in an hour if little is freed, however the clock 
   await expectHealthy(cluster);
 });
 
-describe('alarms that are not ours to clear', () => {
-  test('H12: the NOSPACE of a removed member is cleared by its id, CORRUPT stops everything and stays', async () => {
+describe('alarms that etcd-warden must not clear', () => {
+  test('the NOSPACE alarm of a removed member is cleared by its ID, while CORRUPT blocks all maintenance and stays active', async () => {
     await using cluster = await startCluster({ minor: '3.6', members: 3, proxies: true, changing: true });
     await cluster.fill({ keys: 300, valueBytes: 100 });
     const watching = watchDefrags(cluster);
     const [gone, other] = await cluster.followers();
     const { memberId } = await gone!.status();
     await cluster.raiseAlarm('NOSPACE', gone!);
-    // Through the leader: the member itself can end before it has answered.
+    // Use the leader, because the removed member can exit before it responds.
     await cluster.etcdctl(['member', 'remove', memberId.toString(16)], { endpoints: [(await cluster.leader()).direct] });
-    await until(() => !gone!.running(), 'the removed member still runs');
+    await until(() => !gone!.running(), 'the removed member is still running');
     expect(await memberIds(cluster)).not.toContain(memberId.toString(16));
     expect(await cluster.alarms()).toEqual([{ memberId, type: 'NOSPACE' }]);
 
@@ -248,11 +249,11 @@ describe('alarms that are not ours to clear', () => {
     expect(orphan.actions).toMatchObject([{ action: 'disarm' }]);
     expect(await cluster.alarms()).toEqual([]);
     expect(watching.frozen).toEqual([]);
-    // Still two, and well.
+    // The two remaining members still accept writes.
     expect(await takesPuts(other!)).toBe(true);
   });
 
-  test('H12: members that a proof found to differ are left alone, all of them', async () => {
+  test('no member is maintained after a proof has found that the members differ', async () => {
     await using cluster = await startCluster({ minor: '3.6', members: 3, proxies: true });
     const watching = watchDefrags(cluster);
     await makeGarbage(cluster);

@@ -1,5 +1,5 @@
 // @programs etcd-3.4 etcd-3.5 etcd-3.6 etcd-3.7
-/** What maintenance cannot see, may not do, or must wait for; and a clock that jumps. */
+/** Tests what maintenance cannot observe, is not permitted to do, or must wait for, and clock jumps. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { RoundResult } from '../../../src/maintenance/types.ts';
 import { startCluster, type Cluster } from '../../support/cluster.ts';
@@ -46,7 +46,7 @@ describe('three members of 3.7', () => {
   afterAll(() => cluster?.stop());
   beforeEach(() => forget(cluster));
 
-  test('H5: while somebody streams a snapshot from a member nothing is frozen; when the stream ends everything is done', async () => {
+  test('nothing is defragmented while a client streams a snapshot, and the round completes after the stream ends', async () => {
     await makeGarbage(cluster, { seed: ++seed });
     const watching = watchDefrags(cluster);
     const subject = maintained({ folder, cluster });
@@ -63,7 +63,7 @@ describe('three members of 3.7', () => {
     await expectHealthy(cluster);
   });
 
-  test('H7: a member that has no room for its copy says so: nobody else is asked; the backoff lasts minutes, and a jump of the clock does not make it days', async () => {
+  test('a member without disk space for its copy stops the round; the backoff lasts minutes, and a clock jump does not extend it to days', async () => {
     await makeGarbage(cluster, { seed: ++seed });
     const full = { code: 2, message: 'write /data/member/snap/db.tmp.1: no space left on device' };
     const asked = (): number => cluster.members.reduce((sum, member) => sum + cluster.proxyOf(member).calls(DEFRAGMENT), 0);
@@ -74,7 +74,7 @@ describe('three members of 3.7', () => {
     expectOutcome(ahead, 'failed');
     expect(ahead.failure!.message).toContain('no space left on device');
     expect(asked()).toBe(before + 1);
-    // The clock was wrong: that surprise lies in the future, and holds nothing back.
+    // The clock was wrong, so the recorded failure lies in the future and causes no backoff.
     const now = await subject.maintain(ROUTINE);
     expectOutcome(now, 'failed');
     expect(asked()).toBe(before + 2);
@@ -87,20 +87,20 @@ describe('three members of 3.7', () => {
     await expectHealthy(cluster);
   });
 
-  test('a clock that jumps a day ahead or back neither repeats a defragmentation nor puts it off for ever', async () => {
+  test('a clock that jumps a day forward or back neither repeats a defragmentation nor postpones it forever', async () => {
     const watching = watchDefrags(cluster);
     const subject = maintained({ folder, cluster });
     await makeGarbage(cluster, { seed: ++seed });
     expectOutcome(await subject.maintain(ROUTINE, clockOff(DAY)), 'done');
     expect(watching.frozen).toHaveLength(3);
-    // Back: what was done lies in the future now. There is nothing to gain, and that is the only reason.
+    // After the jump back, the last round lies in the future. The only reason to do nothing is that there is no space to reclaim.
     expect(await subject.maintain(ROUTINE)).toMatchObject({ outcome: 'nothing', actions: [] });
     expect(watching.frozen).toHaveLength(3);
     await makeGarbage(cluster, { seed: ++seed });
     const round = await subject.maintain(ROUTINE);
     expectOutcome(round, 'done');
     expect(watching.frozen).toHaveLength(6);
-    // Far ahead, again and again: no cooldown holds, and no garbage is there.
+    // After repeated jumps forward no cooldown applies, but there is no space to reclaim.
     for (const days of [2, 3, 4]) expectOutcome(await subject.maintain(ROUTINE, clockOff(days * DAY)), 'nothing');
     expect(watching.frozen).toHaveLength(6);
     expectCareful(watching);
@@ -109,8 +109,8 @@ describe('three members of 3.7', () => {
 
   test.each([
     ['an hour back', -HOUR],
-    ['a day ahead', DAY],
-  ])('a clock that jumps %s in the middle of a round freezes nobody twice and leaves nobody out', async (_way, jumpMs) => {
+    ['a day forward', DAY],
+  ])('a clock that jumps %s during a round does not repeat or skip any member', async (_way, jumpMs) => {
     const watching = watchDefrags(cluster);
     await makeGarbage(cluster, { seed: ++seed });
     let offMs = 0;
@@ -124,7 +124,7 @@ describe('three members of 3.7', () => {
   });
 });
 
-test('members whose metrics are closed: said for each, and done all the same where the release allows it', async () => {
+test('members with unreadable metrics are reported as unchecked, and are still defragmented if the release allows it', async () => {
   await using cluster = await startCluster({ minor: '3.5', members: 3, proxies: true });
   await makeGarbage(cluster);
   const watching = watchDefrags(cluster);
@@ -138,7 +138,7 @@ test('members whose metrics are closed: said for each, and done all the same whe
   await expectHealthy(cluster);
 });
 
-test('H9: an etcd with #20271 whose metrics are closed is not defragmented', async () => {
+test('an etcd with bug #20271 is not defragmented if its metrics are unreadable', async () => {
   await using cluster = await startCluster({ minor: '3.4', members: 3, proxies: true });
   await makeGarbage(cluster);
   const watching = watchDefrags(cluster);
@@ -149,7 +149,7 @@ test('H9: an etcd with #20271 whose metrics are closed is not defragmented', asy
   expectOutcome(round, 'refused');
   expect(rules(round)).toContain('version-unchecked');
   expect(watching.frozen).toEqual([]);
-  // With them it is, but not so soon after a start.
+  // With metrics the member is defragmented, but not soon after a restart.
   for (const member of cluster.members) cluster.proxyOf(member).heal();
   const again = watchDefrags(cluster);
   const careful = maintained({ folder, cluster, maintenance: { restartQuiet: '10m' } });
@@ -161,7 +161,7 @@ test('H9: an etcd with #20271 whose metrics are closed is not defragmented', asy
   await expectHealthy(cluster);
 });
 
-test('H14: a user without the root role is told so before anything is touched', async () => {
+test('a user without the root role gets an error before anything is changed', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3, auth: true, proxies: true });
   await makeGarbage(cluster);
   await cluster.etcdctl(['user', 'add', 'worker:secret']);
@@ -187,7 +187,7 @@ test('H14: a user without the root role is told so before anything is touched', 
   await expectHealthy(cluster);
 });
 
-test('H9: a learner that is catching up stops the round until it has', async () => {
+test('a learner that is catching up blocks the round until it has caught up', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3, learner: true, proxies: true });
   await makeGarbage(cluster);
   const learner = cluster.members[3]!;

@@ -1,12 +1,12 @@
 // @programs etcd
-/** What the table of hazards says of releases, tried on them. */
+/** Checks the table of known etcd bugs against real releases. */
 import { expect, test } from 'vitest';
 import { bugsOf } from '../../../src/etcd-bugs.ts';
 import { minorsUnderTest } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/cluster.ts';
 
 test.each(minorsUnderTest())(
-  'etcd %s: a transaction that writes, and reads at a compacted revision, makes members differ as the table says',
+  'etcd %s: a transaction that writes and then reads at a compacted revision makes members diverge as the bug table says',
   async (minor) => {
     await using cluster = await startCluster({ minor, members: 3 });
     for (const value of ['one', 'two', 'three']) await cluster.etcdctl(['put', '/a', value]);
@@ -14,7 +14,7 @@ test.each(minorsUnderTest())(
     const revision = await cluster.revision();
     await cluster.etcdctl(['compact', String(revision)]);
     const [asked] = cluster.members;
-    // No condition, two operations, none otherwise.
+    // The transaction has no condition, two success operations and no failure operations.
     const input = `\nput /b new\nget /a --rev=${revision - 1n}\n\n\n`;
     await expect(cluster.etcdctl(['txn'], { endpoints: [asked!.endpoint], input })).rejects.toThrow('has been compacted');
     const read = (endpoint: string): Promise<string> => cluster.etcdctl(['get', '/b', '--print-value-only'], { endpoints: [endpoint] });

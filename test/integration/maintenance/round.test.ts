@@ -22,7 +22,7 @@ describe.each(minorsUnderTest())('etcd %s with three members', (minor) => {
     if (folder !== undefined) rmSync(folder, { recursive: true, force: true });
   });
 
-  test('H4, H11: a routine round compacts, defragments the followers, moves the leader away and defragments it last', async () => {
+  test('a routine round compacts, defragments the followers, transfers leadership and defragments the old leader last', async () => {
     await makeGarbage(cluster);
     await history(cluster);
     const leader = await cluster.leader();
@@ -36,17 +36,17 @@ describe.each(minorsUnderTest())('etcd %s with three members', (minor) => {
     const kinds = result.actions.map(({ action }) => action);
     expect(kinds).toEqual(['compact', 'defrag', 'defrag', 'move-leader', 'defrag']);
     expect(preview.plan.steps[0]?.action.kind).toBe('compact');
-    // A proposal that is on its way while leadership moves may be dropped; whoever knows all endpoints tries the next.
+    // A proposal that is in flight during a leadership transfer may be dropped. A client with all endpoints tries the next one.
     expect(failed).toBeLessThanOrEqual(2);
     const defrags = result.actions.filter(({ action }) => action === 'defrag');
     expect(new Set(defrags.map(({ member }) => member))).toEqual(new Set(['m1', 'm2', 'm3']));
     expect(defrags.at(-1)?.member).toBe(leader.name);
     for (const { beforeBytes = 0, afterBytes = 0 } of defrags) expect(afterBytes).toBeLessThan(beforeBytes * 0.7);
     expect(subject.progress.map(({ step }) => step)).toEqual(expect.arrayContaining(['look', 'compact', 'move-leader', 'defrag']));
-    // What was learned is in etcd, for any other daemon; and the lock is free.
+    // The results are stored in etcd for other daemons, and the lock is released.
     expect(Object.keys((await recordIn(cluster)).defrags)).toHaveLength(3);
     expect(await valueOf(cluster, '/etcd-warden/lock')).toBe('');
-    // Nothing is left to do, so nobody is asked for the lock.
+    // Nothing is left to do, so the lock is not requested.
     expectOutcome(await subject.maintain(ROUTINE), 'nothing');
     await expectHealthy(cluster);
   });
@@ -65,7 +65,7 @@ describe('one round at a time', () => {
     if (folder !== undefined) rmSync(folder, { recursive: true, force: true });
   });
 
-  test('of two rounds at once one does everything and the other learns who has the lock', async () => {
+  test('of two concurrent rounds, one does all the work and the other learns who holds the lock', async () => {
     await makeGarbage(cluster, { seed: 10 });
     const rounds = await Promise.allSettled(['a', 'b'].map((name) => maintained({ folder: join(folder, name), cluster }).maintain(ALL)));
     const [done, refused] = [rounds.find(({ status }) => status === 'fulfilled'), rounds.find(({ status }) => status === 'rejected')];
@@ -74,7 +74,7 @@ describe('one round at a time', () => {
     await expectHealthy(cluster);
   });
 
-  test('H5, H24: while a backup or a proof holds the lock nothing is begun, and a backup that meets a round waits its turn', async () => {
+  test('no round starts while a backup or a proof holds the lock, and no backup starts during a round', async () => {
     const subject = maintained({ folder, cluster });
     const other = openCoordination(cluster.access(), { keyPrefix: '/etcd-warden' });
     const held = await other.lock('backup of main');
@@ -102,26 +102,26 @@ describe('one round at a time', () => {
     await other.close();
   });
 
-  test('a round whose lock somebody else takes stops before its next step, and does not count that as a surprise of the cluster', async () => {
+  test('a round that loses its lock to another process stops before the next step, and does not record a cluster failure', async () => {
     const subject = maintained({ folder, cluster, maintenance: { settle: '5s' } });
     const other = openCoordination(cluster.access(), { keyPrefix: '/etcd-warden' });
     let taken: Promise<unknown> | undefined;
     const round = await subject.maintain(ALL, {
       progress: ({ step }) => {
         if (step !== 'settle') return;
-        taken ??= cluster.etcdctl(['del', '/etcd-warden/lock']).then(() => other.lock('somebody else'));
+        taken ??= cluster.etcdctl(['del', '/etcd-warden/lock']).then(() => other.lock('another process'));
       },
     });
     expect(await taken).toMatchObject({ outcome: 'held' });
     expectOutcome(round, 'failed');
-    expect(round.failure).toMatchObject({ code: 'locked', message: expect.stringContaining('somebody else') as string });
+    expect(round.failure).toMatchObject({ code: 'locked', message: expect.stringContaining('(another process)') as string });
     expect(round.actions).toHaveLength(1);
     await other.close();
     expect((await recordIn(cluster)).failure).toBeUndefined();
     await expectHealthy(cluster);
   });
 
-  test('H10: compact keeps as many revisions as were asked for, on every member', async () => {
+  test('compact keeps the requested number of revisions on every member', async () => {
     await history(cluster);
     const subject = maintained({ folder, cluster });
     const work = { kind: 'compact', keep: { revisions: 50 }, yes: true } as const;
@@ -138,7 +138,7 @@ describe('one round at a time', () => {
     expect((await recordIn(cluster)).compaction).toMatchObject({ revision: String(compacted) });
   });
 
-  test('a member is found by name, id or address, and one that does not exist is named before anything is touched', async () => {
+  test('a member is found by name, ID or address, and an unknown member is reported before anything is changed', async () => {
     const subject = maintained({ folder, cluster });
     const [first] = await cluster.followers();
     const id = (await first!.status()).memberId.toString(16);
@@ -154,7 +154,7 @@ describe('one round at a time', () => {
     });
   });
 
-  test('who is told to stop between two members stops at once and freezes no other', async () => {
+  test('a round that is aborted between two members stops immediately and defragments no other member', async () => {
     const subject = maintained({ folder, cluster, maintenance: { settle: '1h' } });
     const stop = new AbortController();
     const round = subject.maintain(ALL, {
@@ -169,7 +169,7 @@ describe('one round at a time', () => {
   });
 });
 
-/** More revisions than a routine compaction asks for. */
+/** Writes more revisions than a routine compaction requires. */
 async function history(cluster: Cluster): Promise<void> {
   const worker = async (first: number): Promise<void> => {
     for (let turn = 0; turn < 140; turn++) await cluster.fill({ keys: 1, first, valueBytes: 1000, seed: turn, prefix: '/history/' });

@@ -1,5 +1,5 @@
 // @programs etcd etcd-3.5 etcd-3.6
-/** One look at real clusters: what the planner is told of them, on every release that counts. */
+/** Tests what one probe of a real cluster reports to the planner, on every supported release. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { MaintenanceConfig } from '../../../src/config/types.ts';
 import { MemberClient } from '../../../src/etcd/member.ts';
@@ -75,7 +75,7 @@ describe.each(minorsUnderTest())('one member of etcd %s', (minor) => {
   });
   afterAll(() => cluster?.stop());
 
-  test('everything that counts is told', async () => {
+  test('everything that the planner needs is reported', async () => {
     const [member] = cluster.members;
     const known = await member!.status();
     const { state, notes } = await look(cluster);
@@ -109,7 +109,7 @@ describe.each(minorsUnderTest())('one member of etcd %s', (minor) => {
       },
     ]);
     const { dbSize, dbSizeInUse, readMs, gauges, raftIndex, raftAppliedIndex } = state.members[0]!;
-    // What was written last may not have been committed before.
+    // The last writes may not have been committed when the status was read.
     expect(dbSize).toBeGreaterThanOrEqual(known.dbSize);
     expect(dbSizeInUse).toBeGreaterThan(8 * MIB);
     expect(readMs).toBeGreaterThan(0);
@@ -118,30 +118,30 @@ describe.each(minorsUnderTest())('one member of etcd %s', (minor) => {
     expect(Math.abs(gauges!.startedMs! - Date.now())).toBeLessThan(60_000);
   });
 
-  test('H5: a snapshot that somebody streams shows although nobody writes, and no longer when it ended', async () => {
+  test('a snapshot stream is detected without any writes, and disappears when it ends', async () => {
     const stream = await stalledSnapshot(cluster.members[0]!);
     expect((await only(cluster)).gauges?.snapshotStreams).toBe(1);
     stream.close();
-    await until(async () => (await only(cluster)).gauges?.snapshotStreams === 0, 'the stream goes on');
+    await until(async () => (await only(cluster)).gauges?.snapshotStreams === 0, 'the stream is still reported');
   });
 
-  test('H24: a member that somebody asks for its hash shows, and no longer when nobody does', async () => {
+  test('HashKV calls from other clients are detected, and disappear when they stop', async () => {
     const asking = { on: true };
     const { rpc } = cluster.members[0]!;
-    // Some are always under way: each scans the whole database, one after the other.
+    // Some calls are always in flight, because each scans the entire database and they run one at a time.
     const askers = Array.from({ length: 6 }, async () => {
       while (asking.on) await rpc.call('etcdserverpb.Maintenance/HashKV', encode(), { timeoutMs: 30_000 });
     });
     try {
-      await until(async () => ((await only(cluster)).gauges?.hashCalls ?? 0) > 0, 'nobody sees who asks for hashes');
+      await until(async () => ((await only(cluster)).gauges?.hashCalls ?? 0) > 0, 'the HashKV calls were not detected');
     } finally {
       asking.on = false;
     }
     await Promise.all(askers);
-    await until(async () => (await only(cluster)).gauges?.hashCalls === 0, 'somebody asks for hashes still');
+    await until(async () => (await only(cluster)).gauges?.hashCalls === 0, 'HashKV calls are still reported');
   });
 
-  test('H5: clients that read ten thousand keys at once, and write, do not look like a snapshot', async () => {
+  test('clients that write and read ten thousand keys per request are not mistaken for a snapshot stream', async () => {
     const load = { on: true };
     const { rpc } = cluster.members[0]!;
     const busy = [1, 2].map(async () => {
@@ -155,33 +155,33 @@ describe.each(minorsUnderTest())('one member of etcd %s', (minor) => {
     await Promise.all(busy);
   });
 
-  test('H10: Kubernetes is known by its key, and what was compacted by the revision', async () => {
+  test('Kubernetes is detected by its key, and the compact revision is reported', async () => {
     await cluster.etcdctl(['put', 'compact_rev_key', '1']);
     const revision = await cluster.revision();
     await cluster.etcdctl(['compact', '--physical', String(revision)]);
     expect((await look(cluster)).state).toMatchObject({ kubernetes: true, compactRevision: revision });
   });
 
-  test('H12: alarms are told with the member that they are of', async () => {
+  test('alarms are reported with their member', async () => {
     await cluster.raiseAlarm('NOSPACE', cluster.members[0]!);
     const { state } = await look(cluster);
     expect(state.alarms).toEqual([{ type: 'NOSPACE', memberId: state.members[0]!.id }]);
     await cluster.disarmAlarms();
   });
 
-  test('where the metrics are closed the quota is the configured one, and why is told', async () => {
+  test('with unreadable metrics the configured quota is used, and the reason is reported', async () => {
     const proxy = cluster.proxyOf(cluster.members[0]!);
     proxy.closeMetrics();
     const { state, notes } = await look(cluster, { maintenance: { quota: 70 * MIB } });
     const expected = minor < '3.6' ? { bytes: 70 * MIB, source: 'configured' } : { bytes: QUOTA, source: 'status' };
     expect(state.members[0]).toMatchObject({ quota: expected, gauges: undefined, compacting: false });
     expect(state.members[0]!.gaugesError).toMatch(/^GET \/metrics at http.*ECONNRESET/);
-    expect(notes).toEqual([expect.stringMatching(/^the metrics of m1 cannot be read: GET \/metrics at /)]);
+    expect(notes).toEqual([expect.stringMatching(/^cannot read the metrics of m1: GET \/metrics at /)]);
     if (minor < '3.6') expect((await only(cluster)).quota).toEqual({ bytes: 2 * 1024 * MIB, source: 'default' });
     proxy.heal();
   });
 
-  test('metrics at an address of their own are found by the template', async () => {
+  test('metrics at a separate address are found through the URL template', async () => {
     const { port } = new URL(cluster.members[0]!.metrics);
     cluster.proxyOf(cluster.members[0]!).closeMetrics();
     const metrics = { url: `http://{host}:${port}/metrics`, caFile: undefined, certFile: undefined, keyFile: undefined };
@@ -190,7 +190,7 @@ describe.each(minorsUnderTest())('one member of etcd %s', (minor) => {
     cluster.proxyOf(cluster.members[0]!).heal();
   });
 
-  test('a quota of zero is the default of etcd, and a negative one is none', async () => {
+  test("a quota of zero means etcd's default, and a negative quota means no quota", async () => {
     const [member] = cluster.members;
     await member!.restart({ flags: ['--quota-backend-bytes=0'] });
     expect((await only(cluster)).quota).toEqual({ bytes: 2 * 1024 * MIB, source: told });
@@ -209,24 +209,24 @@ describe('three members', () => {
 
   async function eventually<T>(get: () => Promise<T>, good: (value: T) => boolean): Promise<T> {
     let value = await get();
-    await until(async () => good(value) || good((value = await get())), 'it did not come to that');
+    await until(async () => good(value) || good((value = await get())), 'the expected state was not reached');
     return value;
   }
 
   const named = ({ state }: Sight): Record<string, MemberState> => Object.fromEntries(state.members.map((member) => [member.name, member]));
 
-  test('metrics of another member than the one asked for do not count', async () => {
+  test('metrics of a different member are ignored', async () => {
     const { port } = new URL(cluster.members[0]!.metrics);
     const metrics = { url: `http://{host}:${port}/metrics`, caFile: undefined, certFile: undefined, keyFile: undefined };
     const { m1, m2 } = named(await look(cluster, { maintenance: { metrics } }));
     expect(m1!.gauges).toBeDefined();
-    expect(m2).toMatchObject({ gauges: undefined, gaugesError: `this address has the metrics of member ${m1!.id}` });
+    expect(m2).toMatchObject({ gauges: undefined, gaugesError: `this address serves the metrics of a different member, ${m1!.id}` });
   });
 
-  test('H11: a compaction that a member has not finished shows', async () => {
+  test('an unfinished compaction on a member is detected', async () => {
     let revision = 0n;
     let shows = false;
-    // On a busy machine a look may come too late for one of them.
+    // On a busy host the probe may miss a compaction.
     for (let round = 0; round < 10 && !shows; round++) {
       for (let seed = 1; seed < 11; seed++) await cluster.fill({ keys: 2_500, valueBytes: 10, prefix: '/small/', seed: 10 * round + seed });
       revision = await cluster.revision();
@@ -236,27 +236,27 @@ describe('three members', () => {
       await done;
     }
     expect(shows).toBe(true);
-    await until(async () => (await look(cluster)).state.members.every(({ compacting }) => !compacting), 'the compaction does not end');
+    await until(async () => (await look(cluster)).state.members.every(({ compacting }) => !compacting), 'the compaction did not finish');
     expect((await look(cluster)).state.compactRevision).toBe(revision);
   });
 
-  test('H4: a member that is frozen shows, soon, and the others are told as ever', async () => {
+  test('a hung member is detected quickly, and the other members are reported as usual', async () => {
     const [frozen, other] = await cluster.followers();
     frozen!.pause();
     const started = performance.now();
     const seen = named(await look(cluster));
     expect(performance.now() - started).toBeLessThan(15_000);
     expect(seen[frozen!.name]).toMatchObject({ reachable: false, readMs: undefined, voter: true });
-    expect(seen[frozen!.name]!.error).toMatch(/did not answer within \d+ ms|no connection/);
+    expect(seen[frozen!.name]!.error).toMatch(/did not respond within \d+ ms|no connection/);
     expect(seen[other!.name]).toMatchObject({ reachable: true, error: undefined });
     expect(seen[other!.name]!.readMs).toBeGreaterThan(0);
     frozen!.resume();
     await frozen!.waitHealthy();
   });
 
-  test('H2: a member that is being defragmented answers nothing but its metrics, which tell why', async () => {
+  test('a member that is being defragmented serves only its metrics, which show the reason', async () => {
     const [frozen] = await cluster.followers();
-    // It waits for the end of the stream, with all its locks held (H5).
+    // The defragmentation waits for the end of the stream while it holds all its locks.
     const stream = await stalledSnapshot(frozen!);
     const client = new MemberClient(cluster.access(), frozen!.endpoint);
     const defragmented = client.defragment();
@@ -265,7 +265,7 @@ describe('three members', () => {
         async () => named(await look(cluster))[frozen!.name]!,
         ({ reachable, gauges }) => !reachable && gauges?.defragInflight === true,
       );
-      expect(seen.error).toContain('did not answer');
+      expect(seen.error).toContain('did not respond');
     } finally {
       stream.close();
       await defragmented;
@@ -274,7 +274,7 @@ describe('three members', () => {
     expect(named(await look(cluster))[frozen!.name]).toMatchObject({ reachable: true, gauges: { defragInflight: false } });
   });
 
-  test('H13: a learner is told as one, without a linearizable read', async () => {
+  test('a learner is reported as a learner, without a linearizable read', async () => {
     const learner = await cluster.addLearner();
     const seen = named(await look(cluster));
     expect(seen[learner.name]).toMatchObject({ voter: false, reachable: true, readMs: undefined, error: undefined });
@@ -284,12 +284,12 @@ describe('three members', () => {
     await learner.kill();
   });
 
-  test('H4: a member that was added and never started, and one that is dead, are told with the reason', async () => {
+  test('a member that was never started and a dead member are reported with the reason', async () => {
     await cluster.etcdctl(['member', 'add', 'm9', '--peer-urls=http://127.0.0.1:1']);
     const silentOnes = async (): Promise<MemberState[]> => (await look(cluster)).state.members.filter(({ reachable }) => !reachable);
     const [unstarted, ...others] = await silentOnes();
     expect(others).toEqual([]);
-    expect(unstarted).toMatchObject({ name: unstarted!.id, voter: true, error: 'it was added, but has never been started' });
+    expect(unstarted).toMatchObject({ name: unstarted!.id, voter: true, error: 'the member was added but has never been started' });
     await cluster.etcdctl(['member', 'remove', unstarted!.id]);
     const [dead] = await cluster.followers();
     await dead!.kill();
@@ -297,7 +297,7 @@ describe('three members', () => {
       { name: dead!.name, voter: true, error: expect.stringContaining('ECONNREFUSED') as string, quota: { source: 'default' } },
     ]);
     await dead!.restart();
-    // However long each call may take.
+    // The result does not depend on which timeout is longer.
     dead!.pause();
     for (const [dialTimeoutMs, requestTimeoutMs] of [
       [1_000, 3_000],
@@ -309,29 +309,29 @@ describe('three members', () => {
     dead!.resume();
   });
 
-  test('without a quorum whatever the survivor knows is told', async () => {
+  test('without quorum everything that the survivor knows is reported', async () => {
     await cluster.raiseAlarm('NOSPACE', cluster.members[0]!);
     const survivor = cluster.members[0]!;
     await Promise.all(cluster.members.slice(1, 3).map((member) => member.kill()));
-    await until(async () => (await survivor.status()).leader === 0n, 'the survivor believes in a leader');
+    await until(async () => (await survivor.status()).leader === 0n, 'the survivor still reports a leader');
     const sight = await look(cluster, { access: { endpoints: [survivor.endpoint] } });
     const seen = named(sight);
     expect(seen[survivor.name]).toMatchObject({ reachable: true, leader: '', readMs: undefined });
-    expect(seen[survivor.name]!.error).toMatch(/did not answer|no leader|timed out/);
+    expect(seen[survivor.name]!.error).toMatch(/did not respond|no leader|timed out/);
     expect(sight.state.members.filter(({ reachable }) => !reachable)).toHaveLength(2);
     expect(sight.state.kubernetes).toBeUndefined();
     expect(sight.state.alarms).toEqual([{ type: 'NOSPACE', memberId: seen[survivor.name]!.id }]);
   });
 
-  test('a look that is given up ends at once', async () => {
+  test('an aborted probe stops immediately', async () => {
     const started = performance.now();
     await expect(look(cluster, { signal: AbortSignal.timeout(50) })).rejects.toMatchObject({ code: 'timeout' });
-    // A call to those who are gone, or without a quorum, is given two seconds.
+    // A call to a dead member, or without quorum, has a timeout of two seconds.
     expect(performance.now() - started).toBeLessThan(2_000);
   });
 });
 
-describe('a member whose metrics tell nothing', () => {
+describe('a member without usable metrics', () => {
   let fake: FakeMember;
   beforeAll(async () => {
     fake = await startFakeMember({ status: { dbSize: 64 * MIB, dbSizeInUse: 60 * MIB, dbSizeQuota: 0 } });
@@ -352,7 +352,7 @@ describe('a member whose metrics tell nothing', () => {
   test.each([
     [60 * MIB - 4096, false],
     [59 * MIB, true],
-  ])('H11: compacts when its bytes in use fall by more than pages come and go: 60 MiB to %i', async (dbSizeInUse, compacting) => {
+  ])('counts as compacting when its bytes in use fall by more than normal page churn: 60 MiB to %i', async (dbSizeInUse, compacting) => {
     fake.status = { ...fake.status, dbSizeInUse: 60 * MIB };
     fake.answers.set('etcdserverpb.KV/Range', () => {
       fake.status = { ...fake.status, dbSizeInUse };
@@ -363,7 +363,7 @@ describe('a member whose metrics tell nothing', () => {
   });
 });
 
-describe('H14: a user who may use our keys alone', () => {
+describe('a user who may access only our keys', () => {
   let cluster: Cluster;
   beforeAll(async () => {
     cluster = await startCluster({ minor: '3.5', auth: true });
@@ -375,25 +375,25 @@ describe('H14: a user who may use our keys alone', () => {
   });
   afterAll(() => cluster?.stop());
 
-  test('sees everything but the key of Kubernetes, which stays unknown', async () => {
+  test('observes everything except the Kubernetes key, which stays unknown', async () => {
     const revision = await cluster.revision();
     await cluster.etcdctl(['compact', String(revision)]);
     const { state, notes } = await look(cluster, { access: { user: 'warden', password: () => 'secret' } });
     expect(state).toMatchObject({ kubernetes: undefined, compactRevision: revision, alarms: [] });
     expect(state.members[0]).toMatchObject({ reachable: true, error: undefined, gauges: { snapshotStreams: 0 } });
     expect(notes).toEqual([
-      expect.stringMatching(/^it is unknown whether Kubernetes compacts .* user warden may not read compact_rev_key$/),
+      expect.stringMatching(/^cannot determine whether Kubernetes compacts .* user warden may not read compact_rev_key$/),
     ]);
   });
 
-  test('and where not even those may be read, the metrics tell what was compacted', async () => {
+  test('gets the compact revision from the metrics if even our keys are unreadable', async () => {
     await cluster.etcdctl(['role', 'revoke-permission', 'warden', '/etcd-warden/', '--prefix']);
     const { state } = await look(cluster, { access: { user: 'warden', password: () => 'secret' } });
     expect(state.compactRevision).toBeGreaterThan(0n);
   });
 });
 
-describe('metrics of members that want client certificates', () => {
+describe('metrics of members that require client certificates', () => {
   let folder: string;
   let certificates: TestCertificates;
   let cluster: Cluster;
@@ -408,20 +408,20 @@ describe('metrics of members that want client certificates', () => {
     removeFolder(folder);
   });
 
-  test('are read with the certificate of the cluster', async () => {
+  test("are read with the cluster's client certificate", async () => {
     expect(await only(cluster)).toMatchObject({ quota: { bytes: QUOTA, source: 'metrics' }, gaugesError: undefined });
   });
 
-  test('or with one of their own', async () => {
+  test('are read with a separate certificate if one is configured', async () => {
     const own = certificates.write('metrics', certificates.authority.issue({ commonName: 'metrics' }));
     const metrics = { url: `${cluster.endpoints[0]}/metrics`, caFile: undefined, ...own };
     expect(await only(cluster, { maintenance: { metrics } })).toMatchObject({ quota: { source: 'metrics' } });
   });
 
-  test('a CA that did not sign them is told as in every other call', async () => {
+  test('report an untrusted CA like any other call', async () => {
     const metrics = { url: undefined, caFile: certificates.strangeCaFile, certFile: undefined, keyFile: undefined };
     const member = await only(cluster, { maintenance: { metrics } });
     expect(member.gauges).toBeUndefined();
-    expect(member.gaugesError).toMatch(/its certificate is signed by a CA that is not trusted here/);
+    expect(member.gaugesError).toMatch(/its certificate is signed by an untrusted CA/);
   });
 });

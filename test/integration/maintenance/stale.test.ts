@@ -1,5 +1,5 @@
 // @programs etcd-3.4
-/** Out of space, compacted by hand to the newest revision, and nobody can write: then no member says any more what is in use. */
+/** When a full cluster is compacted manually to the latest revision and accepts no writes, its members report a stale size in use. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { LASTING_LEADER, startCluster } from '../../support/cluster.ts';
 import {
@@ -22,7 +22,7 @@ describe('etcd 3.4', () => {
   });
   afterEach(() => removeFolder(folder));
 
-  test('H25: a cluster that somebody compacted by hand after it was full is cured, although its members still call everything in use', async () => {
+  test('a full cluster that was compacted manually is recovered, although its members still report all space as in use', async () => {
     await using cluster = await startCluster({
       minor: '3.4',
       members: 3,
@@ -33,7 +33,7 @@ describe('etcd 3.4', () => {
     await exhaustByHistory(cluster);
     const revision = await cluster.revision();
     await cluster.etcdctl(['compact', String(revision), '--physical']);
-    // How much is still called in use depends on the commits that came meanwhile: on 3.4 all of it as a rule.
+    // The reported size in use depends on the commits in the meantime. On 3.4 it is usually the entire database.
 
     const watching = watchDefrags(cluster);
     const result = await maintained({ folder, cluster }).maintain(ROUTINE);

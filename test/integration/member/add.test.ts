@@ -21,7 +21,7 @@ async function another({ onTestFinished }: Finishing, cluster: Cluster, name: st
   return one;
 }
 
-/** The flags as they are printed for people, to be pasted. */
+/** Extracts the flags that are printed for the operator to paste. */
 function pasted(text: string): string[] {
   return [...text.matchAll(/^ {2}(--\S+?)(?: \\)?$/gm)].map(([, flag]) => flag!);
 }
@@ -34,7 +34,7 @@ interface Change {
   readonly gates: readonly { readonly rule: string; readonly verdict: string }[];
 }
 
-/** Adds a member as an operator does: reads what is printed, starts etcd with it, waits for the command. */
+/** Adds a member as an operator does: reads the printed flags, starts etcd with them, and waits for the command. */
 async function add(one: Newcomer, endpoints: string): Promise<Change> {
   const command = startWarden(['member', 'add', one.name, '--peer-urls', one.peerUrl, '--endpoints', endpoints, '--json']);
   await until(
@@ -47,7 +47,8 @@ async function add(one: Newcomer, endpoints: string): Promise<Change> {
   return result.json<Change & Record<string, unknown>>();
 }
 
-// Each mostly waits for the five seconds of connections that etcd asks for before it changes its membership.
+// The tests run concurrently, because each mostly waits for the five seconds of stable connections that etcd requires
+// before a membership change.
 test.concurrent.for(minorsUnderTest())(
   'etcd %s: member add grows one member to three while clients write, and every member has the same data',
   async (minor, context) => {
@@ -73,9 +74,9 @@ test.concurrent.for(minorsUnderTest())(
     expect(whole.hashes).toMatchObject({ verdict: 'agree', members: [{ error: null }, { error: null }, { error: null }] });
     const { failed, written } = await writer.stop();
     expect(written).toBeGreaterThan(100);
-    // A learner endangers nothing, and a voter that has caught up is no failure.
+    // Adding a learner is safe, and so is promoting it after it has caught up.
     expect(failed).toBe(0);
-    // Run again, it has nothing to do.
+    // A second run has nothing to do.
     const again = await called(['member', 'add', 'm3', '--peer-urls', third.peerUrl, '--endpoints', m1!.endpoint, '--json']);
     expect(again.json()).toMatchObject({ outcome: 'nothing', hashes: { verdict: 'agree' } });
   },

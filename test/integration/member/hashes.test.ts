@@ -17,7 +17,7 @@ beforeAll(async () => {
     startCluster({ minor: '3.6', members: 3, proxies: true }),
     startCluster({ minor: '3.6', members: 1 }),
   ]);
-  // As many revisions, and other values.
+  // Both clusters get the same number of revisions, with different values.
   await cluster.fill({ keys: 300, valueBytes: 100, seed: 1 });
   await other.fill({ keys: 300, valueBytes: 100, seed: 2 });
 });
@@ -27,7 +27,7 @@ function look(which: Cluster): Promise<ClusterView> {
   return lookAtCluster(which.access(), { signal: context.signal, reads: true });
 }
 
-test('members are asked one at a time, the leader last', async () => {
+test('members are queried one at a time, the leader last', async () => {
   const asked: string[] = [];
   let atOnce = 0;
   let most = 0;
@@ -50,7 +50,7 @@ test('members are asked one at a time, the leader last', async () => {
   expect(most).toBe(1);
 });
 
-test('a compaction that comes between two answers is no difference', async () => {
+test('a compaction between two responses is not a difference', async () => {
   const leader = await cluster.leader();
   let compacted = false;
   cluster.proxyOf(leader).intercept(HASH_KV, {
@@ -64,12 +64,12 @@ test('a compaction that comes between two answers is no difference', async () =>
   expect(result).toMatchObject({ verdict: 'agree', members: [{ compactRevision: 2n }, { compactRevision: 2n }, { compactRevision: 2n }] });
 });
 
-test('different data is told as that, and a member that gives no hash as neither', async () => {
+test('different data is reported as a difference, and a member that returns no hash as unclear', async () => {
   const [ours, theirs] = await Promise.all([look(cluster), look(other)]);
   const [stranger] = theirs.members;
   const access = cluster.access();
   const mixed = { ...ours, members: [...ours.members.slice(0, 1), { ...stranger!, name: 'm9' }] };
-  // Both have never been compacted, or both up to the same revision.
+  // Both clusters must have the same compact revision.
   await other.etcdctl(['compact', '2', '--physical']);
   const differing = await compareHashes(mixed, { access, context });
   expect(differing).toMatchObject({
@@ -81,17 +81,17 @@ test('different data is told as that, and a member that gives no hash as neither
     members: ours.members.map((member, index) => (index === 0 ? { ...member, endpoint: stranger!.endpoint } : member)),
   };
   const unclear = await compareHashes(elsewhere, { access, context });
-  expect(unclear).toMatchObject({ verdict: 'unclear', message: expect.stringContaining('now leads to another member') });
-  // All who answer agree, and all is not who answers.
+  expect(unclear).toMatchObject({ verdict: 'unclear', message: expect.stringContaining('now leads to a different member') });
+  // All responding members agree, but not all members respond.
   const without = { ...ours, members: ours.members.map((member, index) => (index === 0 ? { ...member, reachable: false } : member)) };
   expect(await compareHashes(without, { access, context })).toMatchObject({
     verdict: 'unclear',
-    message: expect.stringContaining(`not every member gave a hash of revision`),
-    members: expect.arrayContaining([expect.objectContaining({ error: { code: 'unreachable', message: 'it does not answer' } })]),
+    message: expect.stringContaining(`not every member returned a hash for revision`),
+    members: expect.arrayContaining([expect.objectContaining({ error: { code: 'unreachable', message: 'the member does not respond' } })]),
   });
 });
 
-test('members are compared after a compaction of everything without later writes, although a restarted one has forgotten its hash', async () => {
+test('members are compared after a full compaction without later writes, although a restarted member has lost its cached hash', async () => {
   const revision = await cluster.revision();
   await cluster.etcdctl(['compact', String(revision), '--physical']);
   await (await cluster.followers())[0]!.restart();
@@ -99,7 +99,7 @@ test('members are compared after a compaction of everything without later writes
   expect(result).toMatchObject({ verdict: 'agree', revision, members: Array.from({ length: 3 }, () => ({ compactRevision: revision })) });
 });
 
-test('if two members are damaged in different places, the parts of the data name both', async () => {
+test('if two members are damaged at different keys, comparing parts of the data identifies both', async () => {
   await cluster.fill({ keys: 50, valueBytes: 100, seed: 3 });
   const [first, second] = await cluster.followers();
   await changeValue(first!, cluster, 'first-needle');
@@ -109,5 +109,5 @@ test('if two members are damaged in different places, the parts of the data name
   expect(hashes.verdict, hashes.message).toBe('differ');
   const { kind, wrong, evidence } = judgeData({ view, hashes });
   expect([kind, ...wrong.map(({ name }) => name).toSorted()]).toEqual(['named', ...[first!.name, second!.name].toSorted()]);
-  expect(evidence).toContain(`${first!.name} has other data than most members, first at the key "/first-needle"`);
+  expect(evidence).toContain(`${first!.name} has different data than the majority, first at key "/first-needle"`);
 });

@@ -19,7 +19,7 @@ function quick(cluster: Cluster): ReturnType<Cluster['access']> {
   return cluster.access({ requestTimeoutMs: 2_000, dialTimeoutMs: 2_000 });
 }
 
-/** A cluster of its own at the addresses of a member, as after "started as a new cluster" or a restore of one member alone. */
+/** Starts a separate cluster at a member's addresses, as if the member had been started as a new cluster or restored alone. */
 async function impostor(member: Member): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'warden-impostor-'));
   const process = startProcess(program('etcd', '3.6'), [
@@ -47,14 +47,14 @@ async function impostor(member: Member): Promise<void> {
   );
 }
 
-describe.each(['3.4', '3.7'] as const)('etcd %s: one look at three members', (minor) => {
+describe.each(['3.4', '3.7'] as const)('etcd %s: a probe of three members', (minor) => {
   let cluster: Cluster;
   beforeAll(async () => {
     cluster = await startCluster({ minor, members: 3 });
   });
   afterAll(() => cluster?.stop());
 
-  test('tells everything of a healthy cluster, from one address', async () => {
+  test('reports the full state of a healthy cluster from one address', async () => {
     const sight = await lookAtCluster(cluster.access({ endpoints: [cluster.endpoints[0]!] }), { signal: SIGNAL, reads: true });
     const leader = await (await cluster.leader()).status();
     expect(sight).toMatchObject({
@@ -73,14 +73,14 @@ describe.each(['3.4', '3.7'] as const)('etcd %s: one look at three members', (mi
     }
   });
 
-  test('tells who is down, and without quorum what one member remembers', async () => {
+  test('reports which member is down, and without quorum the local member list of the survivor', async () => {
     const [m1, m2, m3] = cluster.members as [Member, Member, Member];
     await m3.kill();
-    // It may have led.
+    // The killed member may have been the leader.
     let two: ClusterView | undefined;
     await until(
       async () => (two = await lookAtCluster(quick(cluster), { signal: SIGNAL, reads: true })).quorum,
-      'the two that are left elect no leader',
+      'the two remaining members elected no leader',
     );
     expect(two).toMatchObject({ quorum: true, voters: 3 });
     expect(two!.members.find(({ name }) => name === 'm3')).toMatchObject({
@@ -89,24 +89,24 @@ describe.each(['3.4', '3.7'] as const)('etcd %s: one look at three members', (mi
       error: { code: 'unreachable' },
     });
     await m2.kill();
-    // The one that is left goes on naming a leader until an election timeout has passed; what counts is that nothing is agreed upon any more.
+    // The survivor keeps reporting a leader until an election timeout has passed. What counts is that linearizable reads fail.
     const alone = await lookAtCluster(quick(cluster), { signal: SIGNAL, reads: true });
     expect(alone).toMatchObject({ quorum: false, voters: 3, listed: 'memory' });
     expect(alone.members.find(({ name }) => name === 'm1')).toMatchObject({ reachable: true, readMs: undefined, error: expect.anything() });
     const printed = await runWarden(['member', 'list', '--endpoints', m1.endpoint, '--request-timeout', '2s', '--dial-timeout', '2s']);
     expect(printed).toMatchObject({ code: 0 });
-    expect(printed.stdout).toMatch(/NO QUORUM, 0 of 3 voters answer, 2 are needed/);
+    expect(printed.stdout).toMatch(/NO QUORUM, 0 of 3 voters respond, 2 are needed/);
     expect(printed.stdout).toMatch(/m2 +silent/);
     expect(printed.stdout).toContain('the member list may be out of date');
     await Promise.all([m2.restart({ wait: false }), m3.restart({ wait: false })]);
     await Promise.all(cluster.members.map((member) => member.waitHealthy()));
   });
 
-  test('tells who answers at the address of a member and belongs to another cluster', async () => {
+  test("reports a member of a different cluster that responds at a member's address", async () => {
     const m3 = cluster.members[2]!;
     const { memberId } = await m3.status();
     await m3.kill();
-    // It may have led.
+    // The killed member may have been the leader.
     await cluster.leader();
     await impostor(m3);
     for (const endpoints of [cluster.endpoints, cluster.endpoints.slice(0, 1)]) {
@@ -116,10 +116,10 @@ describe.each(['3.4', '3.7'] as const)('etcd %s: one look at three members', (mi
       expect(sight.strays[0]!.clusterId).not.toBe(sight.clusterId);
       expect(sight.members.find(({ id }) => id === memberId)).toMatchObject({
         reachable: false,
-        error: { message: expect.stringContaining('another member answers') },
+        error: { message: expect.stringContaining('a different member responds') },
       });
     }
-    // What a person sees: the stray is no leader, and the command that brings the member back is printed.
+    // The output does not show the stray as a leader, and prints the command that brings the member back.
     for (const words of [['status'], ['member', 'list']]) {
       const { code, stdout } = await runWarden([...words, '--endpoints', cluster.endpoints.join(',')]);
       expect(stdout.replaceAll(/\s+/g, ' ')).toContain('etcd-warden member replace m3');
@@ -131,22 +131,23 @@ describe.each(['3.4', '3.7'] as const)('etcd %s: one look at three members', (mi
       expect(stdout).toMatch(/has quorum, leader m[12],/);
       expect(stdout).toMatch(/^m3 .* stray /m);
     }
-    // On the broken machine, with its own address alone, nothing seems wrong; the printed text leads on.
+    // On the broken host, with only its own address, nothing seems wrong. The output tells the operator what to do next.
     const alone = await runWarden(['member', 'replace', 'm3', '--dry-run', '--endpoints', m3.endpoint]);
     expect(alone.code).toBe(14);
     expect(alone.stdout.replaceAll(/\s+/g, ' ')).toMatch(
-      /m3 is the only member of its cluster.*use --endpoints with a member of the larger cluster/,
+      /m3 is the only member of its cluster.*point --endpoints at a member of the larger cluster/,
     );
     const beside = await runWarden(['member', 'replace', 'm3', '--dry-run', '--endpoints', cluster.endpoints[0]!]);
     expect(beside.code, beside.stderr).toBe(0);
     expect(beside.stdout.replaceAll(/\s+/g, ' ')).toContain('it was started as a new cluster');
-    // One of each: neither their number tells which is meant, nor that they can agree with themselves.
+    // With one endpoint of each cluster there is no majority, and both clusters have quorum.
     await expect(
       lookAtCluster({ ...quick(cluster), endpoints: [m3.endpoint, cluster.endpoints[0]!] }, { signal: SIGNAL, reads: true }),
     ).rejects.toMatchObject({
       code: 'cluster-ids-disagree',
     });
-    // The lock of a change is taken where the change is made: not even a key is written to the other cluster, although its address is the first that is named.
+    // The lock is acquired in the cluster that is changed. No key is written to the other cluster, although its address
+    // is listed first.
     const removed = await called([
       'member',
       'remove',

@@ -1,4 +1,4 @@
-/** Prints what keeps a member from being replaced here: for obstacles.test.ts, in a mount namespace of its own. */
+/** Prints what prevents a member from being replaced on this host. obstacles.test.ts runs this in a separate mount namespace. */
 import { whyNotAnew } from '../../../src/local-data/data-dir.ts';
 import { obstaclesTo } from '../../../src/member/replace/local/obstacles.ts';
 import { staticPodManager } from '../../../src/member/replace/local/static-pod.ts';

@@ -6,8 +6,8 @@ import { canMount } from '../store/run-child.ts';
 
 const CHILD = fileURLToPath(new URL('./obstacles-child.ts', import.meta.url));
 
-/** ext4 makes a disk read-only after an error, which is also a reason to replace the member. */
-test.runIf(canMount)('a member is not removed while its data cannot be moved, or its manifest', () => {
+/** ext4 remounts a disk read-only after an error, which is also a reason to replace the member. */
+test.runIf(canMount)('a member is not removed while its data or its static pod manifest cannot be moved', () => {
   const folder = temporaryFolder('obstacles');
   const script = `
     set -e; cd "$1"; mkdir data kubernetes
@@ -32,13 +32,13 @@ test.runIf(canMount)('a member is not removed while its data cannot be moved, or
     .map((line) => JSON.parse(line) as string[]);
   expect(found, stderr).toEqual([
     [],
-    [expect.stringContaining(`etcd cannot begin a new log in ${folder}/log, because that is a mount point`)],
+    [expect.stringContaining(`etcd cannot create a new write-ahead log in ${folder}/log, because it is a mount point`)],
     [],
-    [expect.stringContaining(`${folder}/data/other/member/wal is a mount point, and its old data would be back after the next boot`)],
+    [expect.stringContaining(`${folder}/data/other/member/wal is a mount point, and its old data would reappear after the next boot`)],
     [`${folder}/data/etcd cannot be moved (EROFS)`],
     [`${folder}/data cannot be moved (EROFS)`],
     [
-      `${folder}/kubernetes/manifests/etcd.yaml cannot be moved out of its folder to stop etcd: ${folder}/kubernetes/manifests cannot be changed (EROFS)`,
+      `${folder}/kubernetes/manifests/etcd.yaml cannot be moved out of its directory to stop etcd: ${folder}/kubernetes/manifests is not writable (EROFS)`,
     ],
   ]);
 });

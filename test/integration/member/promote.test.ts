@@ -29,7 +29,7 @@ function member(cluster: Cluster, ...args: string[]): Promise<Called> {
   return called(line(cluster, args));
 }
 
-/** The flags as they are printed for people, once they are. */
+/** Waits until the command has printed the flags for the operator, and returns them. */
 async function flagsOf(command: RunningWarden): Promise<string[]> {
   await until(
     () => Promise.resolve(command.stderr().includes('--initial-cluster-state=existing')),
@@ -44,11 +44,11 @@ interface Printed {
   readonly start: { readonly flags: readonly string[] };
 }
 
-test.concurrent('an addition that is interrupted, or killed, goes on from what it sees when it is run again', async (context) => {
+test.concurrent('an addition that is interrupted or killed resumes from the cluster state when it is rerun', async (context) => {
   const cluster = await running(context, { minor: '3.6', growing: true });
   const m2 = await another(context, cluster, 'm2');
   const addition = ['add', 'm2', '--peer-urls', m2.peerUrl];
-  // Another cluster's etcd, or an old one, at that address would never join.
+  // An etcd of a different or an old cluster at that address would never join.
   const stranger = await running(context, { minor: '3.6', members: 1 });
   const busy = await member(cluster, 'add', 'm2', '--peer-urls', stranger.members[0]!.peer);
   expect(busy).toMatchObject({ code: 14 });
@@ -58,7 +58,7 @@ test.concurrent('an addition that is interrupted, or killed, goes on from what i
       expect.objectContaining({
         rule: 'peer-url-busy',
         verdict: 'refused',
-        message: expect.stringContaining('an etcd of another cluster runs'),
+        message: expect.stringContaining('an etcd process of a different cluster'),
       }),
     ]),
   });
@@ -71,7 +71,7 @@ test.concurrent('an addition that is interrupted, or killed, goes on from what i
   expect(await flagsOf(second)).toEqual(flags);
   second.kill('SIGKILL');
   await second.done;
-  // Nobody else gets in between.
+  // No other member can be added in the meantime.
   expect(await member(cluster, 'add', 'm3', '--peer-urls', 'http://127.0.0.1:9')).toMatchObject({ code: 14 });
   const unstarted = await member(cluster, 'promote', m2.peerUrl);
   expect(unstarted.json()).toMatchObject({
@@ -87,7 +87,7 @@ test.concurrent('an addition that is interrupted, or killed, goes on from what i
   expect(done.json()).toMatchObject({ outcome: 'done', member: { name: 'm2', learner: false }, hashes: { verdict: 'agree' } });
 });
 
-test.concurrent('a voter beside a single member stops the cluster until it runs: only with a yes, and run again it waits for it', async (context) => {
+test.concurrent('adding a voter to a single member halts the cluster until the voter starts, so it needs confirmation, and a rerun waits for the voter', async (context) => {
   const cluster = await running(context, { minor: '3.5', growing: true });
   const m2 = await another(context, cluster, 'm2');
   const addition = ['add', 'm2', '--peer-urls', m2.peerUrl, '--voter'];
@@ -100,9 +100,9 @@ test.concurrent('a voter beside a single member stops the cluster until it runs:
   expect(added).toMatchObject({ code: 0 });
   const { start, outcome } = added.json<Printed & Record<string, unknown>>();
   expect(outcome).toBe('added');
-  // As was said.
+  // The cluster now rejects writes, as the warning said.
   const [m1] = cluster.members;
-  // CANCELLED: etcd noticed the deadline first.
+  // CANCELLED means that etcd noticed the deadline first.
   const put = m1!.rpc.call('etcdserverpb.KV/Put', encode([1, 'k'], [2, 'v']), { timeoutMs: 1_000 });
   await expect(put).rejects.toThrow(/DEADLINE_EXCEEDED|CANCELLED|no leader|proposal dropped|timed out/);
   m2.start(start.flags);
@@ -113,7 +113,7 @@ test.concurrent('a voter beside a single member stops the cluster until it runs:
   await cluster.etcdctl(['put', 'k', 'v']);
 });
 
-test.concurrent('a learner that somebody else added is promoted, and by nobody without the root role', async (context) => {
+test.concurrent('a learner that another tool added is promoted, but only by a user with the root role', async (context) => {
   const cluster = await running(context, { minor: '3.4', auth: true, growing: true });
   const learner = await cluster.addLearner();
   await cluster.etcdctl(['user', 'add', 'someone:secret']);
@@ -131,7 +131,7 @@ test.concurrent('a learner that somebody else added is promoted, and by nobody w
   expect(again.json()).toMatchObject({ outcome: 'nothing' });
 });
 
-test.concurrent('H25: out of space no lock can be had, and a member is added all the same', async (context) => {
+test.concurrent('a member is added under NOSPACE, although no lock can be acquired', async (context) => {
   const cluster = await running(context, { minor: '3.7', members: 1, quotaBackendBytes: 16 * 1024 * 1024 });
   await cluster.raiseAlarm('NOSPACE', cluster.members[0]!);
   const added = await member(cluster, 'add', 'm2', '--peer-urls', 'http://127.0.0.1:9', '--no-wait');

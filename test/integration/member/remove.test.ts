@@ -30,7 +30,7 @@ async function idOf(one: Member): Promise<string> {
   return (await one.status()).memberId.toString(16);
 }
 
-/** One after the other on the same cluster of five, which they take apart. */
+/** These tests run in order, and shrink the same five-member cluster. */
 describe('etcd 3.6: members are removed', () => {
   let cluster: Cluster;
   beforeAll(async () => {
@@ -39,7 +39,7 @@ describe('etcd 3.6: members are removed', () => {
   });
   afterAll(() => cluster?.stop());
 
-  test('nothing is done without a yes, nor by a dry run, nor for nobody, nor while somebody else works', async () => {
+  test('nothing is removed without confirmation, in a dry run, for an unknown member, or while another process holds the lock', async () => {
     expect((await member(cluster, 'remove', 'm9')).json()).toMatchObject({ error: { code: 'member-missing' } });
     expect(await member(cluster, 'remove', 'm9')).toMatchObject({ code: 10 });
     const dry = await member(cluster, 'remove', 'm5', '--dry-run');
@@ -57,15 +57,15 @@ describe('etcd 3.6: members are removed', () => {
     const words = ['member', 'remove', 'm5', '--endpoints', cluster.endpoints.join(',')];
     const no = await called(words, { ask: (question) => Promise.resolve(questions.push(question) === 0) });
     expect(no).toMatchObject({ code: 14, stderr: expect.stringContaining('not confirmed; nothing was changed') });
-    expect(questions).toEqual([expect.stringMatching(/^remove m5 \([0-9a-f]+\)\? The id is gone for good/)]);
-    // A lock with a lease ends by itself, so the command would wait for it.
+    expect(questions).toEqual([expect.stringMatching(/^remove m5 \([0-9a-f]+\)\? The member ID is removed permanently/)]);
+    // This lock has no lease. A lock with a lease expires, so the command would wait for it.
     await cluster.etcdctl(['put', '/etcd-warden/lock', 'hands off']);
     expect(await member(cluster, 'remove', 'm5', '--yes')).toMatchObject({ code: 11 });
     await cluster.etcdctl(['del', '/etcd-warden/lock']);
     expect(await names(cluster)).toEqual(['m1', 'm2', 'm3', 'm4', 'm5']);
   });
 
-  test('a leader that cannot hand over is not removed', async () => {
+  test('a leader that cannot transfer leadership is not removed', async () => {
     const leader = await cluster.leader();
     const proxy = cluster.proxyOf(leader);
     proxy.intercept('etcdserverpb.Maintenance/MoveLeader', {
@@ -77,15 +77,15 @@ describe('etcd 3.6: members are removed', () => {
     const leaving = sight.members.find(({ id }) => id === sight.leader)!;
     await expect(handOver(sight, leaving, { access, context, patienceMs: 500 })).rejects.toMatchObject({
       code: 'refused',
-      message: expect.stringMatching(/^m\d still leads, .*leader transfer took too long/),
+      message: expect.stringMatching(/^m\d is still the leader after .*leader transfer took too long/),
     });
     proxy.heal();
-    // Of a member that does not lead nothing is asked.
+    // No request is sent for a member that is not the leader.
     const follower = sight.members.find(({ id }) => id !== sight.leader)!;
     expect(await handOver(sight, follower, { access, context })).toBe(sight);
   });
 
-  test('the leader hands over first, so that clients notice next to nothing', async () => {
+  test('the leader transfers leadership first, so clients barely notice its removal', async () => {
     const leader = await cluster.leader();
     const others = cluster.members.filter((one) => one !== leader);
     const asked = cluster.proxyOf(leader).calls('etcdserverpb.Maintenance/MoveLeader');
@@ -99,15 +99,15 @@ describe('etcd 3.6: members are removed', () => {
     expect(cluster.proxyOf(leader).calls('etcdserverpb.Maintenance/MoveLeader')).toBe(asked + 1);
     expect(cluster.proxyOf(leader).calls('etcdserverpb.Cluster/MemberRemove')).toBe(0);
     expect(result.json<{ members: Listed[] }>().members.map(({ name }) => name)).not.toContain(leader.name);
-    // Without the handover: up to two election timeouts of a second each, and the election itself. A machine that stands still makes a gap
-    // too, but no election; and whoever is handed the leadership begins one without asking first whether he would win it.
+    // Without the transfer, the gap is up to two election timeouts of one second each, plus the election. A stalled
+    // host also causes a gap, but no election, and the target of a transfer starts its election without a pre-vote.
     expect(longestGapMs > 2_000 && said.includes('became pre-candidate')).toBe(false);
-    // Whoever is removed hears of it and ends.
-    await until(() => Promise.resolve(!leader.running()), 'the removed member still runs');
+    // A removed member learns of its removal and exits.
+    await until(() => Promise.resolve(!leader.running()), 'the removed member is still running');
     expect(others.every((one) => one.running())).toBe(true);
   });
 
-  test('when the leader takes a peer for unreachable, another one is asked', async () => {
+  test('when the leader considers a peer unreachable, the request goes to another member', async () => {
     const ADD = 'etcdserverpb.Cluster/MemberAdd';
     const leader = cluster.proxyOf(await cluster.leader());
     leader.intercept(ADD, { instead: { code: 14, message: 'etcdserver: unhealthy cluster' } });
@@ -121,11 +121,11 @@ describe('etcd 3.6: members are removed', () => {
     const added = await addMember(sight, { peerUrls: ['http://127.0.0.1:9'], learner: true }, { access, context });
     leader.heal();
     expect(leader.calls(ADD)).toBeGreaterThan(0);
-    expect(said[0]).toMatch(/for now: .*not been connected to enough other members/);
+    expect(said[0]).toMatch(/temporarily rejects .*: .*not been connected to enough other members/);
     await cluster.etcdctl(['member', 'remove', added.member.id.toString(16)]);
   });
 
-  test('with one down, a healthy one stays and the dead one goes', async () => {
+  test('with one member down, removing a healthy member is refused and removing the dead member succeeds', async () => {
     const leader = await cluster.leader();
     const [dead, healthy] = cluster.members.filter((one) => one.running() && one !== leader) as [Member, Member];
     const deadId = await idOf(dead);
@@ -139,11 +139,11 @@ describe('etcd 3.6: members are removed', () => {
     const done = await member(cluster, 'remove', deadId, '--yes');
     expect(done).toMatchObject({ code: 0 });
     expect(done.json()).toMatchObject({ outcome: 'done', member: { id: deadId, name: dead.name } });
-    // Three are left of five.
+    // Three of the five members are left.
     expect(await names(cluster)).toHaveLength(3);
   });
 
-  test('an answer that was lost is looked up in the list, and nothing is asked twice', async () => {
+  test('after a lost response the outcome is read from the member list, and the request is not retried', async () => {
     const [follower] = (await cluster.followers()).filter((one) => one.running()) as [Member];
     const REMOVE = 'etcdserverpb.Cluster/MemberRemove';
     const proxies = cluster.members.filter((one) => one.running()).map((one) => cluster.proxyOf(one));
@@ -157,7 +157,7 @@ describe('etcd 3.6: members are removed', () => {
     expect(await names(cluster)).not.toContain(follower.name);
   });
 
-  test('an answer that never comes and changes nothing is told as such', async () => {
+  test('a request that times out without changing the member list is reported as outcome-unknown', async () => {
     const ADD = 'etcdserverpb.Cluster/MemberAdd';
     const proxies = cluster.members.filter((one) => one.running()).map((one) => cluster.proxyOf(one));
     const calls = (): number => proxies.reduce((sum, proxy) => sum + proxy.calls(ADD), 0);
@@ -173,7 +173,7 @@ describe('etcd 3.6: members are removed', () => {
     expect(await names(cluster)).toHaveLength(2);
   });
 
-  test('of two the leader goes too, and the last one stays', async () => {
+  test('the leader of two members can be removed, but the last member cannot', async () => {
     const leader = await cluster.leader();
     const done = await member(cluster, 'remove', leader.name, '--yes');
     expect(done).toMatchObject({ code: 0 });

@@ -63,7 +63,7 @@ describe('a replacement', () => {
     const healthy = { member: 'm2', request: { healthy: true } };
     const place = { dataDir: cluster.members[0]!.dataDir, walDir: undefined };
     for (const [request, reason] of [
-      [{ ...healthy.request, place }, /m1 holds the data of m1, not of m2|holds the data of m1/],
+      [{ ...healthy.request, place }, /contains the data of m1, not of m2/],
       [{ ...healthy.request, place, managedBy: unit }, /runs m1, not m2/],
     ] as const) {
       const task = await opened({ product: subject, member: 'm2', request });
@@ -76,11 +76,11 @@ describe('a replacement', () => {
     expect(cluster.members[0]!.running()).toBe(true);
   });
 
-  test('killed at every step and run again each time goes on to the end', async () => {
+  test('that is killed and rerun at every step completes', async () => {
     const member = cluster.members[0]!;
     const gone = (await member.status()).memberId;
     await BREAKS['it was started as a new cluster']!(member, cluster, folder);
-    // Not through the member that is a cluster of its own now.
+    // Do not write through the member that is now a separate cluster.
     const writer = startWriter(
       cluster.members.slice(1).map(({ rpc }) => rpc),
       { perSecond: 50 },
@@ -90,25 +90,25 @@ describe('a replacement', () => {
         env: { PATH: process.env['PATH']!, ETCD_WARDEN_TEST: '1', ETCD_WARDEN_CRASH_AT: point },
       });
       expect(killed.signal, `${point}: ${killed.stderr}${killed.stdout}`).toBe('SIGKILL');
-      // Nothing that changes anything was ever sent to the other cluster, although its address is among the endpoints.
+      // No write was ever sent to the other cluster, although its address is among the endpoints.
       if (point === 'after-remove') expect((await member.status()).revision).toBe(1n);
     }
     const last = await runWarden([...words(), '--yes', '--json'], { env: { PATH: process.env['PATH']! } });
     expect(last.code, last.stderr).toBe(0);
-    // All the rest was done by those that were killed.
+    // The killed runs completed all other steps.
     expect(last.json<{ steps: { step: string }[] }>().steps.map(({ step }) => step)).toEqual(['check']);
     const { written } = await writer.stop();
     expect(written).toBeGreaterThan(10);
     await expectWhole(cluster, gone);
     expect(oldData(member)).toHaveLength(1);
     expect(readFileSync(unit.environmentFile, 'utf8')).toMatch(/^ETCD_INITIAL_CLUSTER_STATE="existing"$/m);
-    // Nothing is left that a later run could take for its own.
+    // No state is left that a later run could mistake for its own.
     const after = await runWarden([...words(), '--dry-run'], { env: { PATH: process.env['PATH']! } });
     expect(after.code).toBe(14);
     expect(after.stdout).toContain('nothing is wrong with m1');
   });
 
-  test('of one of two broken members is refused, and of the last one says what is left to do', async () => {
+  test('of one of two broken members is refused, and the output suggests a restore', async () => {
     const [m1, m2] = cluster.members;
     await m1!.kill('SIGKILL');
     await m2!.kill('SIGKILL');

@@ -24,12 +24,12 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** Told twice to, when he has stopped it and not moved it yet. */
+/** The operator can be instructed twice, if etcd is stopped but its data is not moved yet. */
 function moveAway(dataDir: string): void {
   if (existsSync(dataDir)) renameSync(dataDir, `${dataDir}.replaced-by-hand`);
 }
 
-/** A cluster with a writer around a test, which ends with three voters that have the same data. */
+/** Runs `work` on a cluster with a broken member and a writer, then expects three voters with the same data. */
 async function around(
   minor: ClusterOptions['minor'],
   broken: string,
@@ -41,7 +41,7 @@ async function around(
   await cluster.fill({ keys: 100, valueBytes: 100 });
   const gone = (await cluster.members[2]!.status()).memberId;
   await BREAKS[broken]!(cluster.members[2]!, cluster, own);
-  // If the broken member led, writes before the next election would wait longer than the replacement takes.
+  // If the broken member was the leader, writes before the next election would wait longer than the replacement takes.
   const leaderOf = async (index: number): Promise<bigint | undefined> => (await cluster.members[index]!.status()).leader;
   await until(async () => {
     const [first, second] = await Promise.all([leaderOf(0), leaderOf(1)]);
@@ -53,7 +53,7 @@ async function around(
   await expectWhole(cluster, gone);
 }
 
-test.concurrent('a member of 3.4 on another machine is replaced by what its operator is told and asked', async () => {
+test.concurrent('a member of 3.4 on a different host is replaced through instructions and prompts to its operator', async () => {
   await around('3.4', 'it was restored alone from a backup', async (cluster, subject) => {
     const member = cluster.members[2]!;
     const told: string[] = [];
@@ -74,22 +74,22 @@ test.concurrent('a member of 3.4 on another machine is replaced by what its oper
       },
     });
     expect(told).toHaveLength(2);
-    expect(told[0]).toContain('stop its etcd, so that nothing starts it again');
+    expect(told[0]).toContain('stop etcd, make sure that nothing restarts it');
     expect(told[1]).toContain('ETCD_INITIAL_CLUSTER_STATE="existing"');
-    expect(asked).toEqual([expect.stringContaining('has its old data been moved away?')]);
+    expect(asked).toEqual([expect.stringContaining('has its old data been moved aside?')]);
   });
 });
 
-test.concurrent('a member of 3.5 in a static pod is replaced, one line of its manifest changes, and another one is left to its operator', async () => {
+test.concurrent('a member of 3.5 in a static pod is replaced: one manifest line is changed automatically, and another is left to the operator', async () => {
   await around('3.5', 'its disk is gone', async (cluster, subject) => {
     const member = cluster.members[2]!;
     const own = join(folder, 'kubernetes');
     mkdirSync(own);
     const template = readFileSync(join(import.meta.dirname, '../../support/static-pod.yaml'), 'utf8').replace('NAME', member.name);
-    // As kubeadm leaves it on the first control plane: with an empty disk the kubelet has made a cluster of its own of it.
+    // This is how kubeadm configures the first control plane node: with an empty disk, the kubelet starts the member as a new cluster.
     const alone = template.replace('INITIAL_CLUSTER', `m3=${member.peer}`);
     await using kubelet = fakeKubelet(own, member, alone);
-    await until(async () => (await member.status().catch(() => undefined))?.leader !== undefined, 'the kubelet does not start it');
+    await until(async () => (await member.status().catch(() => undefined))?.leader !== undefined, 'the kubelet did not start the member');
     const told: string[] = [];
     const { task, result } = await replaced({
       product: subject,
@@ -103,10 +103,10 @@ test.concurrent('a member of 3.5 in a static pod is replaced, one line of its ma
     });
     expect(task.preview.symptoms.map(({ code }) => code)).toContain('other-cluster');
     expect(task.preview.gates.find(({ rule }) => rule === 'start-settings')).toMatchObject({ verdict: 'warned' });
-    expect(told).toEqual([expect.stringMatching(/not started before you change this.*exactly the present members/s)]);
+    expect(told).toEqual([expect.stringMatching(/not be started until you fix these settings.*exactly the current members/s)]);
     expect(result.steps.map(({ step }) => step)).toEqual(expect.arrayContaining(['remove', 'stop', 'move-data', 'add', 'start', 'check']));
     const after = readFileSync(kubelet.manifest, 'utf8').split('\n');
-    // kubeadm writes the flag for joined members only, so a line comes to it.
+    // kubeadm writes the flag only for members that joined, so the manifest gains a line.
     const line = after.findIndex((text) => text.includes('initial-cluster-state'));
     expect(after[line]).toBe('    - --initial-cluster-state=existing');
     expect(after.toSpliced(line, 1).join('\n')).toBe(template.replace('INITIAL_CLUSTER', initialClusterOf(cluster)));
@@ -117,7 +117,7 @@ test.concurrent('a member of 3.5 in a static pod is replaced, one line of its ma
   });
 });
 
-test.concurrent('a member of 3.7 on this machine is replaced by its operator, and what he has done is seen', async () => {
+test.concurrent("a member of 3.7 on this host is replaced manually, and the operator's actions are detected", async () => {
   await around('3.7', 'it was started as a new cluster', async (cluster, subject) => {
     const member = cluster.members[2]!;
     await replaced({

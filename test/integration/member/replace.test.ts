@@ -10,13 +10,13 @@ import { runWarden } from '../../support/run-warden.ts';
 import { fakeSystemd, type FakeSystemd } from '../../support/fake-systemd.ts';
 import { BREAKS, expectWhole, oldData, opened, replaced } from '../../support/replacing.ts';
 
-/** So that a raft snapshot comes after a few writes. */
+/** Triggers a raft snapshot after a few writes. */
 const FLAGS = ['--snapshot-count=50'];
 
 const CORRUPT = 'its data is not that of the others and CORRUPT is armed';
 const SILENT = 'its data is not that of the others, and nothing says so';
 
-/** What the diagnosis calls each way, at least. */
+/** The symptom that the diagnosis must include for each kind of breakage. */
 const SYMPTOMS: Readonly<Record<keyof typeof BREAKS, Symptom['code']>> = {
   'its disk is gone': 'disk-gone',
   'the database of its raft snapshot is missing': 'snapshot-db',
@@ -28,14 +28,14 @@ const SYMPTOMS: Readonly<Record<keyof typeof BREAKS, Symptom['code']>> = {
   [CORRUPT]: 'different-data',
 };
 
-/** What a look into the data directory tells of it, while no etcd runs there. */
+/** What an inspection of the data directory reports while etcd is not running. */
 const LOOKS: Readonly<Record<string, RegExp>> = {
-  'its disk is gone': /holds no data/,
+  'its disk is gone': /contains no data/,
   'the database of its raft snapshot is missing': /is older than its raft snapshot/,
   'its database is damaged': /is not a bbolt database/,
 };
 
-// etcd waits seven seconds when the first words of a new member are lost, so two clusters take turns.
+// etcd waits seven seconds when the first messages of a new member are lost, so the tests alternate between two clusters.
 describe('member replace brings back a member of 3.6', () => {
   const lanes: { cluster: Cluster; turn: Promise<unknown> }[] = [];
   let folder: string;
@@ -59,7 +59,7 @@ describe('member replace brings back a member of 3.6', () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  /** The hashes tell who is the wrong one, and whoever came back now would copy from it. */
+  /** The hashes identify the corrupt member, and any other member that rejoined now could copy its data. */
   async function expectOthersRefused(subject: Product): Promise<void> {
     const task = await opened({ product: subject, member: 'm1', request: { healthy: true } });
     await task.close();
@@ -67,7 +67,7 @@ describe('member replace brings back a member of 3.6', () => {
       expect.objectContaining({
         rule: 'corrupt-elsewhere',
         verdict: 'refused',
-        message: expect.stringContaining('data of m3 is in doubt'),
+        message: expect.stringContaining('data of m3 may be corrupt'),
       }),
     );
   }
@@ -83,11 +83,11 @@ describe('member replace brings back a member of 3.6', () => {
     if (how === CORRUPT || how === SILENT) await expectOthersRefused(subject);
     const seen = LOOKS[how];
     if (seen !== undefined) {
-      // On the broken machine, with its own address alone: its files tell what is wrong, and the text whom to ask.
+      // On the broken host, with only its own address, the files show what is wrong and the hint says which endpoint to use.
       const words = ['member', 'replace', 'm3', '--dry-run', '--data-dir', member.dataDir];
       const alone = await runWarden([...words, '--endpoints', member.endpoint]);
       expect(alone).toMatchObject({ code: 1, stderr: expect.stringMatching(seen) });
-      expect(alone.stderr).toContain('name a healthy member with --endpoints');
+      expect(alone.stderr).toContain('specify a healthy member with --endpoints');
       const asked = await runWarden([...words, '--endpoints', cluster.endpoints[0]!]);
       expect(asked.code, asked.stderr).toBe(0);
       expect(asked.stdout.replaceAll(/\s+/g, ' ')).toMatch(seen);
@@ -100,7 +100,7 @@ describe('member replace brings back a member of 3.6', () => {
     });
     const { written } = await writer.stop();
     expect(task.preview.symptoms.map(({ code }) => code)).toContain(SYMPTOMS[how]);
-    // While CORRUPT is armed etcd takes no writes, and taking it back is for people.
+    // While CORRUPT is active etcd accepts no writes, and only an operator may disarm it.
     if (how === CORRUPT) {
       expect(result.remarks.join('\n')).toContain('alarm disarm');
       expect(await cluster.alarms()).toEqual([{ type: 'CORRUPT', memberId: gone }]);
@@ -111,14 +111,14 @@ describe('member replace brings back a member of 3.6', () => {
     expect(readFileSync(environmentFile, 'utf8')).toBe(settings.replace('STATE="new"', 'STATE="existing"'));
   }
 
-  // Their time counts from the start of the first one, and each waits for its turn.
+  // The timeout counts from the start of the first test, and each test waits for its turn.
   test.concurrent.each(Object.keys(BREAKS).map((how, index) => ({ how, index })))(
     'when $how',
     { timeout: 360_000 },
     async ({ how, index }) => {
       const lane = lanes[index % 2]!;
       const work = lane.turn.then(() => bringBack(how, lane.cluster, join(folder, String(index))));
-      // The next one has its turn whatever became of this one.
+      // The next test runs even if this one fails.
       lane.turn = work.catch(() => undefined);
       await work;
     },
