@@ -1,34 +1,34 @@
 import type { Config } from './config/types.ts';
 import type { Logger } from './telemetry/logger.ts';
 
-/** What every job gets, in a command or in the daemon. */
+/** The context that every job receives, both in a command and in the daemon. */
 export interface JobContext {
   readonly config: Config;
   readonly logger: Logger;
   readonly signal: AbortSignal;
-  /** For terminals, the log and the watchdog. Call it at most a few times a second. */
+  /** Reports progress to the terminal, the log and the watchdog. Call it at most a few times per second. */
   readonly progress: (event: ProgressEvent) => void;
-  /** Aborted when other jobs of the daemon wait for this one. Skip all work that can follow later. */
+  /** Aborted when other daemon jobs are waiting for this job, which should then skip all work that can be deferred. */
   readonly hurry?: AbortSignal | undefined;
-  /** Flags with which a suggested command of this verb reaches the same cluster and stores. Undefined in the daemon. */
+  /** Returns the flags that a suggested command needs to reach the same cluster and stores. Undefined in the daemon. */
   readonly flagsFor?: ((verb: string) => readonly string[]) | undefined;
-  /** The current time, which tests replace. */
+  /** Returns the current time. Tests replace it. */
   readonly now: () => Date;
 }
 
 export interface ProgressEvent {
-  /** A short word such as `stream` or `defrag`. The API shows it, so never rename one. */
+  /** A short name such as `stream` or `defrag`. The API exposes step names, so never rename one. */
   readonly step: string;
-  /** One sentence for people. */
+  /** One human-readable sentence. */
   readonly message?: string;
   readonly bytes?: number;
   readonly totalBytes?: number;
   /** The store or member that the step works on. */
   readonly subject?: string;
-  /** The step takes much longer than predicted. */
+  /** The step is taking much longer than predicted. */
   readonly overdue?: boolean;
-  /** A `RecordingReport` of the job `record` (changes/report.ts). */
+  /** The `RecordingReport` of a `record` job. */
   readonly changes?: object;
-  /** The step has ended, and `message` is its result. Terminals keep this line. */
+  /** The step has finished, and `message` is its result. The terminal keeps this line. */
   readonly finished?: boolean;
 }

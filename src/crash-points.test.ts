@@ -11,7 +11,7 @@ function run(environment: Record<string, string>): NodeJS.Signals | number | nul
 }
 
 describe('crash points', () => {
-  test('the process dies at the named place, and only when both variables are set', () => {
+  test('the process is killed at the named crash point, and only when both environment variables are set', () => {
     expect(run({ ETCD_WARDEN_CRASH_AT: 'mid', ETCD_WARDEN_TEST: '1' })).toBe('SIGKILL');
     expect(run({ ETCD_WARDEN_CRASH_AT: 'mid' })).toBe(0);
     expect(run({ ETCD_WARDEN_TEST: '1' })).toBe(0);

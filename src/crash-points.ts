@@ -1,13 +1,13 @@
 /**
- * Places where an integration test kills the process with SIGKILL, as a crash would. After a crash at any of them, no
- * half-written backup or restore may be visible. These are the places of a backup, its upload and its retention.
+ * Points where an integration test kills the process with SIGKILL to simulate a crash. After a crash at any of them, no
+ * half-written backup or restore may be visible. This list covers a backup, its upload and retention.
  */
 export const CRASH_POINTS = [
   /** The temporary file exists and is empty. */
   'open-tmp',
   /** The first bytes are written, or read back for the upload. */
   'first-byte',
-  /** Some bytes later, or the first part is uploaded. */
+  /** More bytes are written, or the first part is uploaded. */
   'mid',
   'before-fsync',
   'after-fsync',
@@ -24,9 +24,9 @@ export const CRASH_POINTS = [
   'before-manifest',
   'after-manifest',
   'before-retention',
-  /** The manifest is deleted, and the holds are not read again. */
+  /** The manifest is deleted, and the holds have not been re-read yet. */
   'manifest-gone',
-  /** The manifest is deleted, and its data is not. */
+  /** The manifest is deleted, but its data is not. */
   'mid-prune',
 ] as const;
 
@@ -38,9 +38,9 @@ export const MAINTENANCE_CRASH_POINTS = [
   'before-move-leader',
   'after-move-leader',
   'before-defrag',
-  /** The member is defragmenting and answers no request. */
+  /** The member is defragmenting and does not respond to requests. */
   'mid-defrag',
-  /** The member answers again, and no record of the defragmentation exists. */
+  /** The member responds again, and no record of the defragmentation exists. */
   'after-defrag',
   'before-disarm',
   /** The alarm is disarmed, and no test write has confirmed it. */
@@ -49,21 +49,21 @@ export const MAINTENANCE_CRASH_POINTS = [
 ] as const;
 
 export const RESTORE_CRASH_POINTS = [
-  /** The build folders exist and are empty. */
+  /** The build directories exist and are empty. */
   'restore-staged',
   /** The database is written, and the write-ahead log (WAL) is not. */
   'restore-database',
-  /** All files are written and synced, but still in the build folders. */
+  /** All files are written and synced, but are still in the build directories. */
   'restore-built',
-  /** The restore record lies beside the data directory. */
+  /** The restore record is written next to the data directory. */
   'restore-recorded',
-  /** A separate WAL directory holds a file that keeps etcd from starting on an incomplete member. */
+  /** A separate WAL directory contains a file that prevents etcd from starting on an incomplete member. */
   'restore-wal-blocked',
   'restore-old-wal-aside',
   'restore-old-data-aside',
   'restore-data-put',
   'restore-wal-put',
-  /** Every member is in its place, and the build folders still exist. */
+  /** Every member is at its final path, and the build directories still exist. */
   'restore-published',
 ] as const;
 
@@ -71,7 +71,7 @@ export const REPLACE_CRASH_POINTS = [
   /** The old member is recorded, and the cluster is unchanged. */
   'after-note',
   'after-remove',
-  /** A systemd unit or a static pod has stopped etcd. */
+  /** etcd has been stopped through its systemd unit or static pod. */
   'after-stop',
   'after-move-data',
   'after-add',
@@ -87,7 +87,10 @@ export type CrashPoint =
   | (typeof RESTORE_CRASH_POINTS)[number]
   | (typeof REPLACE_CRASH_POINTS)[number];
 
-/** Kills this process if a test asked for a crash here. Two variables are needed, so that one set by accident does no harm. */
+/**
+ * Kills this process if a test requested a crash here. Two environment variables are required, so that setting one by
+ * accident is harmless.
+ */
 export function crashPoint(name: CrashPoint): void {
   if (process.env['ETCD_WARDEN_CRASH_AT'] === name && process.env['ETCD_WARDEN_TEST'] === '1') {
     process.kill(process.pid, 'SIGKILL');

@@ -9,11 +9,11 @@ function documented(): string {
   const lines = [
     '# Errors and exit codes',
     '',
-    '`UPDATE_DOCS=1 npm run test:unit` writes this page from `src/errors.ts`. Codes are stable.',
+    'Error codes and exit codes are stable, so scripts and alerts can rely on them. This page is generated from `src/errors.ts` by `UPDATE_DOCS=1 npm run test:unit`.',
     '',
-    '| exit code | |',
+    '| exit code | meaning |',
     '|---|---|',
-    '| 0 | ok |',
+    '| 0 | success |',
     ...exits.map((exit) => `| ${exit} | ${EXITS[exit]} |`),
     '',
     '| code | exit code | meaning |',
@@ -26,19 +26,19 @@ function documented(): string {
 
 const EXITS: Readonly<Record<number, string>> = {
   1: 'failed',
-  2: 'wrong command line or configuration; nothing was started',
-  3: 'partial: done on some stores only',
+  2: 'invalid command line or configuration; nothing was started',
+  3: 'partial success: completed on only some stores',
   10: 'nothing found',
   11: 'locked by another process',
-  12: 'an identity is missing or wrong',
+  12: 'the private key (identity) is missing or wrong',
   13: 'verification failed, or the backup is suspect',
-  14: 'unsafe: refused',
+  14: 'refused as unsafe',
   15: 'the doctor found a serious problem',
   130: 'interrupted',
 };
 
 describe('errors', () => {
-  test('the document lists every code with its exit code', () => {
+  test('docs/errors.md lists every code with its exit code', () => {
     if (process.env['UPDATE_DOCS'] === '1') writeFileSync(DOCUMENT, documented());
     expect(readFileSync(DOCUMENT, 'utf8')).toBe(documented());
   });
@@ -53,7 +53,7 @@ describe('errors', () => {
     expect(error).toMatchObject({ code: 'refused', message: 'no', hint: 'do', cause, exitCode: 14 });
   });
 
-  test('a thrown text becomes an error', () => {
+  test('a thrown string becomes an Error', () => {
     expect(asError('text').message).toBe('text');
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { bugAffecting, bugsOf, bugText, ETCD_BUGS, type Affected } from './etcd-bugs.ts';
 
-/** The release before, as `3.5.22` before `3.5.23`; a `.0` has the last of the line before. */
+/** Returns the previous release, such as `3.5.22` for `3.5.23`. For a `.0` it is the last release of the previous minor version. */
 function before(version: string): string {
   const [major, minor, patch] = version.split('.').map(Number) as [number, number, number];
   return patch > 0 ? `${major}.${minor}.${patch - 1}` : `${major}.${minor - 1}.99`;
@@ -13,7 +13,7 @@ function issuesOf(version: string, affected: keyof Affected, verdict?: string): 
   );
 }
 
-describe('bugs of etcd', () => {
+describe('etcd bugs', () => {
   const rows = ETCD_BUGS.flatMap((bug) => bug.ranges.map(([from, fixed]) => ({ bug, from, fixed, issue: bug.issue })));
 
   test.each(rows)('etcd $issue is in all releases from $from, and not in $fixed', ({ bug, from, fixed, issue }) => {
@@ -36,23 +36,23 @@ describe('bugs of etcd', () => {
       expect(issuesOf(version, 'defragmentation', 'forbid')).toEqual([]);
   });
 
-  test('a member must not receive a database during a defragmentation up to 3.4.37, 3.5.22 and 3.6.4', () => {
+  test('a member must not receive a snapshot during a defragmentation up to 3.4.37, 3.5.22 and 3.6.4', () => {
     for (const version of ['3.4.37', '3.5.22', '3.6.4', '3.6.0-rc.1'])
       expect(issuesOf(version, 'defragmentation', 'quiet')).toEqual(['#20271']);
     for (const version of ['3.4.38', '3.5.23', '3.6.5', '3.7.0']) expect(issuesOf(version, 'defragmentation', 'quiet')).toEqual([]);
   });
 
-  test('releases with every fix of their minor line keep one bug, which only 3.7 fixes', () => {
+  test('fully patched releases still have one bug, which only 3.7 fixes', () => {
     for (const version of ['3.4.45', '3.5.35', '3.6.16']) expect(bugsOf(version).map(({ issue }) => issue)).toEqual(['#18667']);
     expect(bugsOf('3.7.3')).toEqual([]);
   });
 
-  test('the data of 3.5.0 to 3.5.5 deserves a second look', () => {
+  test('the data of 3.5.0 to 3.5.5 may be inconsistent', () => {
     const versions = ['3.4.30', '3.5.0', '3.5.2', '3.5.3', '3.5.5', '3.5.6', '3.6.0'];
     expect(versions.filter((version) => bugAffecting('data', version) !== undefined)).toEqual(['3.5.0', '3.5.2', '3.5.3', '3.5.5']);
   });
 
-  test('different hashes prove nothing in releases that hash wrongly', () => {
+  test('a hash mismatch proves nothing in releases with a hashing bug', () => {
     const versions = ['3.4.23', '3.4.33', '3.4.34', '3.5.4', '3.5.9', '3.5.15', '3.5.16', '3.6.0', '3.7.1'];
     expect(versions.filter((version) => bugAffecting('hash', version) !== undefined)).toEqual([
       '3.4.23',
@@ -63,7 +63,7 @@ describe('bugs of etcd', () => {
     ]);
   });
 
-  test('an unreadable version counts as the oldest', () => {
+  test('an unparsable version counts as the oldest', () => {
     expect(issuesOf('', 'defragmentation', 'forbid')).toEqual(['#11613']);
     expect(bugText(bugsOf('')[0]!, '')).toContain('of unknown version');
   });

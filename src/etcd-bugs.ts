@@ -1,15 +1,15 @@
-/** What a bug affects, each with the verdict of this program. */
+/** What a bug affects, and how etcd-warden handles each case. */
 export interface Affected {
-  /** `forbid`: only with an explicit override. `quiet`: only while no member is sent a database. */
+  /** `forbid`: only with an explicit override. `quiet`: only while no member is receiving a snapshot. */
   readonly defragmentation?: 'forbid' | 'quiet' | 'warn';
   readonly compaction?: 'warn';
-  /** A compaction up to the newest revision. */
+  /** Applies to a compaction up to the latest revision. */
   readonly newestCompaction?: 'warn';
   readonly recovery?: 'warn';
   readonly upgrade?: 'warn';
-  /** The data of a member may be wrong although no alarm says so: back up another member. */
+  /** The member's data may be wrong even though no alarm is active: back up a different member. */
   readonly data?: 'avoid';
-  /** HashKV may differ between members with the same data: a difference proves nothing. */
+  /** HashKV may differ between members with the same data, so a mismatch proves nothing. */
   readonly hash?: 'distrust';
   /**
    * `avoid`: add a voter instead of a learner. `impossible-alone`: the only voter of a cluster
@@ -21,33 +21,33 @@ export interface Affected {
 }
 
 export interface EtcdBug {
-  /** In etcd's own tracker. */
+  /** The number in the etcd issue tracker. */
   readonly issue: string;
-  /** For each minor line the first release with the bug, and the first release without. */
+  /** For each minor version, the first affected release and the first fixed release. */
   readonly ranges: readonly (readonly [from: string, fixed: string])[];
   /** Continues a sentence that begins with `etcd 3.5.2`. */
   readonly what: string;
   readonly affects: Affected;
 }
 
-/** All known bugs of etcd that change what this program does, from etcd's changelogs and issues. */
+/** All known etcd bugs that change how etcd-warden behaves, from the etcd changelogs and issues. */
 export const ETCD_BUGS: readonly EtcdBug[] = [
   {
     issue: '#11613',
     ranges: [['0.0.0', '3.4.4']],
-    what: 'may read the leftover of an interrupted defragmentation into the next one',
+    what: 'may include leftovers of an interrupted defragmentation in the next defragmentation',
     affects: { defragmentation: 'forbid' },
   },
   {
     issue: '#13766',
     ranges: [['3.5.0', '3.5.3']],
-    what: 'may lose data, or differ from the other members, after a crash under load',
+    what: 'may lose data, or diverge from the other members, after a crash under load',
     affects: { defragmentation: 'forbid', data: 'avoid' },
   },
   {
     issue: '#14685',
     ranges: [['3.5.0', '3.5.6']],
-    what: 'may differ from the other members after a crash during a defragmentation',
+    what: 'may diverge from the other members after a crash during a defragmentation',
     affects: { defragmentation: 'forbid', data: 'avoid' },
   },
   {
@@ -57,7 +57,7 @@ export const ETCD_BUGS: readonly EtcdBug[] = [
       ['3.5.0', '3.5.23'],
       ['3.6.0', '3.6.5'],
     ],
-    what: 'damages its database when it applies a snapshot of the leader during a defragmentation',
+    what: 'corrupts its database when it applies a snapshot from the leader during a defragmentation',
     affects: { defragmentation: 'quiet' },
   },
   {
@@ -75,7 +75,7 @@ export const ETCD_BUGS: readonly EtcdBug[] = [
       ['0.0.0', '3.4.19'],
       ['3.5.0', '3.5.3'],
     ],
-    what: 'forgets the options of its backend after a defragmentation, until it is restarted',
+    what: 'loses its backend options after a defragmentation, until it is restarted',
     affects: { defragmentation: 'warn' },
   },
   {
@@ -84,7 +84,7 @@ export const ETCD_BUGS: readonly EtcdBug[] = [
       ['0.0.0', '3.4.32'],
       ['3.5.0', '3.5.14'],
     ],
-    what: 'returns to an earlier revision when it crashes during a compaction to the newest revision, if that revision is a deletion',
+    what: 'reverts to an earlier revision when it crashes during a compaction to the latest revision, if that revision is a deletion',
     affects: { newestCompaction: 'warn' },
   },
   {
@@ -93,14 +93,14 @@ export const ETCD_BUGS: readonly EtcdBug[] = [
       ['0.0.0', '3.4.31'],
       ['3.5.0', '3.5.13'],
     ],
-    what: 'may omit events of a watch after a compaction',
+    what: 'may drop watch events after a compaction',
     affects: { compaction: 'warn' },
   },
   {
-    // Hashes of compactions are remembered since 3.5.5, and never by 3.4.
+    // etcd has stored compaction hashes since 3.5.5. Version 3.4 never does.
     issue: '#15919',
     ranges: [['3.5.5', '3.5.10']],
-    what: 'may remember a wrong hash of a compaction that a restart resumed, and arm CORRUPT for it',
+    what: 'may store a wrong hash for a compaction that resumed after a restart, and raise a false CORRUPT alarm',
     affects: { compaction: 'warn', hash: 'distrust' },
   },
   {
@@ -109,19 +109,19 @@ export const ETCD_BUGS: readonly EtcdBug[] = [
       ['0.0.0', '3.4.34'],
       ['3.5.0', '3.5.16'],
     ],
-    what: 'may drop a deletion at the compacted revision, so that the hashes of members differ',
+    what: 'may drop a deletion at the compacted revision, so that member hashes differ',
     affects: { compaction: 'warn', hash: 'distrust' },
   },
   {
     issue: '#18667',
     ranges: [['0.0.0', '3.7.0']],
-    what: 'makes members differ when a client sends a transaction that writes, and reads at a compacted revision',
+    what: 'lets members diverge when a client sends a transaction that writes and also reads at a compacted revision',
     affects: { compaction: 'warn' },
   },
   {
     issue: '#19406',
     ranges: [['3.5.16', '3.5.19']],
-    what: 'may answer seconds late at each compaction',
+    what: 'may delay responses by seconds at each compaction',
     affects: { compaction: 'warn' },
   },
   {
@@ -136,7 +136,7 @@ export const ETCD_BUGS: readonly EtcdBug[] = [
   {
     issue: '#14648',
     ranges: [['3.5.0', '3.5.6']],
-    what: 'may have wrong users and roles after it recovered from a snapshot',
+    what: 'may have wrong users and roles after recovering from a snapshot',
     affects: { recovery: 'warn' },
   },
   {
@@ -148,7 +148,7 @@ export const ETCD_BUGS: readonly EtcdBug[] = [
   {
     issue: '#19557',
     ranges: [['3.5.1', '3.5.20']],
-    what: 'does not write a promotion to its database, so that after an upgrade to 3.6 the member is a learner again',
+    what: 'does not persist a promotion in its database, so the member is a learner again after an upgrade to 3.6',
     affects: { promotion: 'avoid' },
   },
   {
@@ -160,7 +160,7 @@ export const ETCD_BUGS: readonly EtcdBug[] = [
   {
     issue: '#11640',
     ranges: [['3.4.0', '3.4.16']],
-    what: 'cannot promote a learner in a cluster of one voter',
+    what: 'cannot promote a learner in a single-voter cluster',
     affects: { promotion: 'impossible-alone' },
   },
   {
@@ -184,7 +184,7 @@ const PARSED = ETCD_BUGS.map((bug) => ({
   ranges: bug.ranges.map(([from, fixed]) => [parse(from), parse(fixed)] as const),
 }));
 
-/** The bugs of a release, in the order of the table. An unreadable version counts as the oldest. */
+/** Returns the bugs of a release, in table order. An unparsable version counts as the oldest. */
 export function bugsOf(version: string): readonly EtcdBug[] {
   const release = parse(version);
   return PARSED.flatMap(({ bug, ranges }) =>
@@ -192,16 +192,13 @@ export function bugsOf(version: string): readonly EtcdBug[] {
   );
 }
 
-/** The first bug of a release that affects this, as a sentence; undefined = none is known. */
+/** Describes the first bug of a release that affects the given aspect, or returns undefined if none is known. */
 export function bugAffecting(affected: keyof Affected, version: string): string | undefined {
   const bug = bugsOf(version).find(({ affects }) => affects[affected] !== undefined);
   return bug === undefined ? undefined : bugText(bug, version);
 }
 
-/**
- * For example `etcd 3.5.2 may lose data (etcd #13766, fixed in 3.5.3)`, with the fix of the same
- * minor line.
- */
+/** Returns, for example, `etcd 3.5.2 may lose data (etcd #13766, fixed in 3.5.3)`, naming the fix in the same minor version. */
 export function bugText({ issue, ranges, what }: EtcdBug, version: string): string {
   const release = parse(version);
   const fixed = ranges.find(([, first]) => compare(release, parse(first)) < 0)?.[1];

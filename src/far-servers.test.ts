@@ -4,7 +4,7 @@ import { connect, getDefaultAutoSelectFamilyAttemptTimeout, setDefaultAutoSelect
 import { expect, onTestFinished, test } from 'vitest';
 import { awaitFarServers } from './far-servers.ts';
 
-/** Takes no connection for a while. When its queue is full, the kernel drops the first packet of each further one. */
+/** A server that accepts no connections for a while. Once its backlog is full, the kernel drops the SYN of each further connection. */
 const BUSY = `
   const server = require('node:net').createServer((socket) => socket.end('here'));
   server.listen({ port: 0, host: '127.0.0.1', backlog: 1 }, () => {
@@ -12,7 +12,7 @@ const BUSY = `
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 800);
   });`;
 
-test('a server that needs a second for the connection is reached, although its name has a second address where nothing listens', async () => {
+test('connects to a server that takes a second to accept, although its name has a second address where nothing listens', async () => {
   const usual = getDefaultAutoSelectFamilyAttemptTimeout();
   const server = spawn(process.execPath, ['-e', BUSY]);
   onTestFinished(() => {

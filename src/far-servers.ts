@@ -1,12 +1,12 @@
-/** Connections to servers that are far away, or on a network that loses packets. */
+/** The connect timeout for high-latency or lossy networks. */
 
 /**
- * If a name has several addresses, Node tries one after the other, and gives up each after 250 ms, even if it would have answered. A lost
- * packet alone is sent again only after a second.
+ * If a host name has several addresses, Node tries them in turn and abandons each after 250 ms, even if the server
+ * would have responded. Retransmitting a single lost packet already takes a second.
  */
 const ATTEMPT_MS = 2_000;
 
-/** Applies to every connection of this process. */
+/** Applies to every connection in this process. */
 export function awaitFarServers(): void {
   process.getBuiltinModule('node:net').setDefaultAutoSelectFamilyAttemptTimeout(ATTEMPT_MS);
 }

@@ -6,7 +6,7 @@ import { giveToOwnerOf, makeOwnedFolder } from './owner.ts';
 
 const SERVICE = 61_184;
 
-describe.runIf(process.geteuid?.() === 0)('files that root creates in a folder of another user', () => {
+describe.runIf(process.geteuid?.() === 0)("files that root creates in another user's directory", () => {
   let folder = '';
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'owner-'));
@@ -14,14 +14,14 @@ describe.runIf(process.geteuid?.() === 0)('files that root creates in a folder o
   });
   afterEach(() => rmSync(folder, { recursive: true }));
 
-  test('belong to that user, and so do new parent folders', async () => {
+  test('belong to that user, and so do new parent directories', async () => {
     await makeOwnedFolder(join(folder, 'a', 'b'));
     writeFileSync(join(folder, 'a', 'b', 'c'), '');
     await giveToOwnerOf(join(folder, 'a', 'b'), join(folder, 'a', 'b', 'c'));
     for (const path of ['a', 'a/b', 'a/b/c']) expect(statSync(join(folder, path))).toMatchObject({ uid: SERVICE, gid: SERVICE });
   });
 
-  test('do not change the owner of an existing folder', async () => {
+  test('do not change the owner of an existing directory', async () => {
     mkdirSync(join(folder, 'a'));
     await makeOwnedFolder(join(folder, 'a', 'b'));
     expect(statSync(join(folder, 'a')).uid).toBe(0);

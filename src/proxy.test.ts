@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { proxyEnvFor } from './proxy.ts';
 
-/** Names the host that it was asked for, as a proxy is asked by the whole address. */
+/** Echoes the request target, which is an absolute URL in a request to a proxy. */
 const proxy = createServer((request, response) => void response.end(request.url));
 let address: string;
 beforeAll(async () => {
@@ -12,7 +12,7 @@ beforeAll(async () => {
 });
 afterAll(() => void proxy.close());
 
-/** Asks Node itself. All names lead to the same server, which sees a whole address only as a proxy. */
+/** Sends a real request through Node. All names resolve to the same server, which receives an absolute URL only as a proxy. */
 async function usesProxy(noProxy: string, endpoint = 'http://s3.example.org:7', host?: string): Promise<boolean> {
   const agent = new Agent({
     proxyEnv: proxyEnvFor(endpoint, { HTTP_PROXY: address, NO_PROXY: noProxy }),
@@ -38,13 +38,13 @@ test.each([
   'localhost example.org',
   'example.org:7',
   '*',
-])('NO_PROXY=%s covers s3.example.org:7, and the bucket below it', async (noProxy) => {
+])('NO_PROXY=%s matches s3.example.org:7 and its bucket subdomain', async (noProxy) => {
   expect(await usesProxy(noProxy)).toBe(false);
   expect(await usesProxy(noProxy, undefined, 'bucket.s3.example.org')).toBe(false);
 });
 
 test.each(['', 'ample.org', 'other.example.org', 'example.org:443', '10.0.0.0/8', ','])(
-  'NO_PROXY=%s does not cover s3.example.org:7',
+  'NO_PROXY=%s does not match s3.example.org:7',
   async (noProxy) => {
     expect(await usesProxy(noProxy)).toBe(true);
   },
@@ -61,12 +61,12 @@ test.each([
   ['[fd00::9]:9000', 'http://[fd00::9]:9000', false],
   ['fd00:0::9', 'http://[fd00::9]:9000', false],
   ['fe80::/10', 'http://[fd00::9]:9000', true],
-])('NO_PROXY=%s and %s: by proxy %s', (noProxy, endpoint, byProxy) => {
+])('NO_PROXY=%s and %s: uses the proxy: %s', (noProxy, endpoint, byProxy) => {
   const { no_proxy: entries } = proxyEnvFor(endpoint, { HTTP_PROXY: address, NO_PROXY: noProxy });
   expect(entries === '').toBe(byProxy);
 });
 
-test("Amazon's own hosts are covered by their domain, also with the port of HTTPS", () => {
+test('Amazon S3 hosts match by their domain, also with the HTTPS port', () => {
   expect(proxyEnvFor(undefined, { HTTPS_PROXY: 'proxy:3128', no_proxy: 'amazonaws.com:443,example.org:80' })).toEqual({
     https_proxy: 'http://proxy:3128',
     no_proxy: '.amazonaws.com',

@@ -1,14 +1,16 @@
 /**
- * The proxy of the environment, for object stores and messages. etcd's clients dial directly.
+ * Proxy settings from the environment, for object stores and notifications. etcd clients connect directly.
  *
- * NO_PROXY has no standard. Here a name covers itself and all names below it, with or without a leading dot, as in curl. Ports and networks
- * count as in Go (`golang.org/x/net/http/httpproxy`). Node knows only exact names without a dot, and no networks.
+ * NO_PROXY is not standardized. Here a name matches itself and all its subdomains, with or without a leading dot, as in
+ * curl. Ports and CIDR ranges work as in Go (`golang.org/x/net/http/httpproxy`). Node matches a name without a leading
+ * dot only exactly, and does not support CIDR ranges.
  */
 import { BlockList, isIP } from 'node:net';
 
 /**
- * The value for an agent's `proxyEnv`.
- * @param endpoint address of the service. The agent may also call hosts below it, which contain the bucket. Undefined = Amazon S3
+ * Returns the value for an agent's `proxyEnv`.
+ * @param endpoint the service URL, or undefined for Amazon S3. The agent may also call its subdomains, which contain
+ *   the bucket name
  */
 export function proxyEnvFor(endpoint: string | undefined, env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const url = endpoint === undefined ? null : URL.parse(endpoint);
@@ -22,19 +24,19 @@ export function proxyEnvFor(endpoint: string | undefined, env: NodeJS.ProcessEnv
   };
 }
 
-/** curl and Go read `proxy:3128` as an address too. Node would ignore it. */
+/** curl and Go also accept `proxy:3128` without a scheme. Node would ignore it. */
 function withScheme(proxy: string | undefined): string | undefined {
   return proxy === undefined || proxy === '' || proxy.includes('://') ? proxy : `http://${proxy}`;
 }
 
-/** Translates an entry of NO_PROXY. Undefined if it has nothing to do with this host and port. */
+/** Translates a NO_PROXY entry for Node. Returns undefined if the entry cannot apply to this host and port. */
 function forNode(entry: string, host: string, port: string): string | undefined {
   if (entry === '' || entry === '*') return entry || undefined;
   const [, bracketed, plain, ownPort = port] = /^(?:\[(.*)\]|([^:]*|.*:.*:.*?))(?::(\d+))?$/.exec(entry) ?? [];
   const [address = '', bits] = (bracketed ?? plain ?? '').split('/');
   if (ownPort !== port) return undefined;
   if (isIP(address) !== 0) return isIn(host, address, bits) ? '*' : undefined;
-  // A range such as 10.0.0.1-10.0.0.9, which only Node knows.
+  // A range such as 10.0.0.1-10.0.0.9, which only Node supports.
   if (/^[\d.]+-[\d.]+$/.test(address)) return address;
   const name = address.replace(/^\*?\.?|\.$/g, '');
   return name === '' ? undefined : `.${name}`;

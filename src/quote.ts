@@ -1,17 +1,17 @@
 /**
- * Commands that etcd-warden prints for a person to paste into a POSIX shell. Names of members, files and keys come from
- * others, so each command is built here.
+ * Builds the commands that etcd-warden prints for an operator to paste into a POSIX shell. Member, file and key names
+ * are untrusted input, so every such command is built here.
  */
 
 /** A line break would end the command, and other control characters can change what a terminal shows. */
 // eslint-disable-next-line no-control-regex
 const UNPRINTABLE = /[\u0000-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/gu;
 
-/** Quotes one word if needed, and keeps it on one line. Some shells take a leading `=` for an assignment. */
+/** Quotes one argument if needed, and keeps it on one line. Some shells treat a leading `=` as an assignment. */
 export function quote(word: string): string {
   if (/^[A-Za-z0-9_@%+=:,./-]+$/u.test(word) && !word.startsWith('=')) return word;
   const escaped = word.replaceAll('\\', '\\\\').replaceAll(UNPRINTABLE, octal);
-  // Only the text for `%b` has escape sequences.
+  // Only the `%b` argument can contain escape sequences.
   return escaped === word.replaceAll('\\', '\\\\') ? inQuotes(word) : `"$(printf %b ${inQuotes(escaped)})"`;
 }
 
@@ -19,7 +19,7 @@ export function command(...words: readonly string[]): string {
   return words.map(quote).join(' ');
 }
 
-/** For an environment file of systemd or a shell. */
+/** Formats an assignment for a systemd environment file or a shell. */
 export function assignment(variable: string, value: string): string {
   return `${variable}=${/^[\w\s@%+=:,./[\]{}-]*$/u.test(value) && !/[\r\n]/u.test(value) ? `"${value}"` : quote(value)}`;
 }

@@ -1,14 +1,14 @@
-/** The data types of the ssh protocol (RFC 4251), for keys and signatures. */
+/** The data types of the SSH protocol (RFC 4251), for keys and signatures. */
 
 export const ED25519 = 'ssh-ed25519';
 
-/** Of a public key, and of the seed of a private one. */
+/** The length of a public key, and of the seed of a private key. */
 export const RAW_KEY_LENGTH = 32;
 
-/** DER of a public ed25519 key up to its 32 bytes (RFC 8410). */
+/** The DER encoding of an ed25519 public key, up to its 32 key bytes (RFC 8410). */
 export const SPKI_PREFIX = Buffer.from('302a300506032b6570032100', 'hex');
 
-/** Each with its length before it. */
+/** Encodes each value with a length prefix. */
 export function sshStrings(...contents: readonly (string | Buffer)[]): Buffer {
   return Buffer.concat(
     contents.flatMap((content) => {
@@ -24,12 +24,15 @@ export function sshNumber(value: number): Buffer {
   return bytes;
 }
 
-/** As in a file that `ssh-keygen` writes, without a comment. @param raw the public key */
+/**
+ * Formats a public key as `ssh-keygen` does, without a comment.
+ * @param raw the public key
+ */
 export function publicKeyLine(raw: Buffer): string {
   return `${ED25519} ${sshStrings(ED25519, raw).toString('base64')}`;
 }
 
-/** Reads one value after the other. What is cut off or missing is undefined. */
+/** Reads values in sequence. A truncated or missing value is undefined. */
 export class SshFields {
   #rest: Buffer;
 
@@ -57,7 +60,7 @@ export class SshFields {
   }
 }
 
-/** @returns the raw key in the ssh encoding of a public one; undefined if it is incomplete or of another type */
+/** @returns the raw key from an SSH-encoded public key; undefined if it is incomplete or of a different type */
 export function rawPublicKey(blob: Buffer | undefined): Buffer | undefined {
   const fields = new SshFields(blob ?? Buffer.alloc(0));
   const [type, raw] = [fields.string()?.toString(), fields.string()];

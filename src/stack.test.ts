@@ -4,7 +4,7 @@ import { withSources } from './stack.ts';
 
 const SOURCE = '/** A comment that the bundle lacks. */\n\nexport function fail(): never {\n  throw new Error("no");\n}\n';
 
-test('places in a bundled file become places in its source, and all others stay', () => {
+test('locations in a bundled file are mapped to its source, and all other locations are unchanged', () => {
   const { code, map } = transformSync(SOURCE, { loader: 'ts', minify: true, sourcemap: 'external', sourcefile: '../../src/a/fail.ts' });
   const column = code.indexOf('new Error') + 1;
   const stack = `Error: no\n    at fail (file:///app/dist/cli/main.js:1:${column})\n    at node:internal/timers:588:17\n    at /app/other.js:3:4`;

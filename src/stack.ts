@@ -1,6 +1,6 @@
 /**
- * Gives the stack of an unexpected error the places in the source. Releases are bundled: their stacks name
- * files such as `chunk-2H5M7SCA.js`, and a source map lies beside each of them.
+ * Maps the stack trace of an unexpected error to source locations. Releases are bundled: their stack traces name files
+ * such as `chunk-2H5M7SCA.js`, each of which has a source map next to it.
  */
 import { readFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
@@ -8,17 +8,17 @@ import { getRawAsset, isSea } from 'node:sea';
 import { fileURLToPath } from 'node:url';
 import { zstdDecompressSync } from 'node:zlib';
 
-/** Such as `(file:///app/dist/cli/main.js:12:34)`. The single executable names its files `./main.js`. */
+/** Matches, for example, `(file:///app/dist/cli/main.js:12:34)`. The single executable names its files `./main.js`. */
 const PLACE = /((?:file:\/\/|\.?\/)[^\s()]+\.js):(\d+):(\d+)/g;
 
-/** Node's own option for source maps would read them for every error, also for the expected ones. */
+/** Node's own source map option would read the maps for every error, including expected errors. */
 export function nameSources(): void {
   process.on('uncaughtExceptionMonitor', (error: unknown) => {
     if (error instanceof Error && error.stack !== undefined) error.stack = withSources(error.stack, readMap);
   });
 }
 
-/** @param read returns the text of a map, or undefined if the file has none */
+/** @param read returns the text of a source map, or undefined if the file has none */
 export function withSources(stack: string, read: (file: string) => string | undefined): string {
   const maps = new Map<string, SourceMap | undefined>();
   const mapOf = (file: string): SourceMap | undefined => {
@@ -40,7 +40,7 @@ function readMap(file: string): string | undefined {
     if (isSea()) return zstdDecompressSync(new Uint8Array(getRawAsset(`${file.slice(2)}.map`))).toString();
     return readFileSync(`${file.startsWith('file:') ? fileURLToPath(file) : file}.map`, 'utf8');
   } catch {
-    // A checkout has no maps, and its stacks name the source already.
+    // A checkout has no source maps, and its stack traces already name the source files.
     return undefined;
   }
 }

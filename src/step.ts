@@ -1,27 +1,27 @@
-/** The one type for what a person, or a script that reads the JSON, does next. */
+/** The single type for the next step of an operator, or of a script that reads the JSON. */
 
 export interface Step {
-  /** What to do, as a command to the reader, without a period. */
+  /** What to do, in the imperative and without a period. */
   readonly title: string;
   readonly why?: string | undefined;
-  /** The machine, such as `m2 (10.0.0.2)` or one of {@link WHERE_PHRASES}. Undefined = any machine with etcd-warden. */
+  /** The host, such as `m2 (10.0.0.2)`, or one of {@link WHERE_PHRASES}. Undefined means any host with etcd-warden. */
   readonly where?: string | undefined;
-  /** To paste as they are, in this order. Settings for a file are lines too. */
+  /** The commands to paste verbatim, in this order. Settings for a file are also listed here. */
   readonly commands: readonly string[];
-  /** What the last command prints if it worked. */
+  /** The expected output of the last command. */
   readonly answer?: string | undefined;
   /** The first line of a note is a sentence. Further lines are commands or settings to copy. */
   readonly notes?: readonly string[] | undefined;
-  /** Only a person can do or decide this. The commands, if there are any, help with it and do not do it. */
+  /** Only an operator can do or decide this. Any commands help with the step but do not perform it. */
   readonly decision?: boolean | undefined;
 }
 
-/** Fields of docs/json.md. Unknown values are `null`. */
+/** Returns the fields described in docs/json.md. Unknown values are `null`. */
 export function stepJson({ title, why, where, commands, answer, notes = [], decision = false }: Step): Record<string, unknown> {
   return { title, why: why ?? null, where: where ?? null, commands, answer: answer ?? null, notes, decision };
 }
 
-/** For a message: one line, without the reason. */
+/** Formats a step as one line for a message, without the reason. */
 export function stepLine(step: Step): string {
   const [only, ...others] = step.commands;
   return `${step.title}${placeText(step)}${only === undefined || others.length > 0 ? '' : `: ${only}`}`;
@@ -30,12 +30,12 @@ export function stepLine(step: Step): string {
 /** Values of `where` that are complete phrases. Every other value names a host, and is printed after a preposition. */
 export const WHERE_PHRASES = { clients: 'wherever its clients run', sameClients: 'wherever they run' } as const;
 
-/** What is printed before `where`. */
+/** Returns the text that is printed before `where`. */
 export function wherePrefix(where: string): string {
   return Object.values<string>(WHERE_PHRASES).includes(where) ? '' : 'on ';
 }
 
-/** `, on m2 (10.0.0.2)`, to follow the title. */
+/** Returns a suffix for the title, such as `, on m2 (10.0.0.2)`. */
 export function placeText({ where }: Step): string {
   return where === undefined ? '' : `, ${wherePrefix(where)}${where}`;
 }

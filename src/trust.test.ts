@@ -14,7 +14,7 @@ import { silentLogger } from './telemetry/logger.ts';
 import { readCertificates } from './config/files.ts';
 
 const { signal } = new AbortController();
-const authority = createAuthority('an intermediate authority', { intermediate: true });
+const authority = createAuthority('an intermediate CA', { intermediate: true });
 const { certificate, key } = authority.issue({ commonName: 'server', names: ['127.0.0.1'] });
 let requests = 0;
 const server = createServer({ cert: `${certificate}\n${authority.certificate}`, key }, (_, response) => {
@@ -45,15 +45,15 @@ test.each([
     'Azure',
     () => openAzureStore(azureConfig(`${url}/account`, { container: 'c', prefix: 'p', caFile, retries: 0 }), { logger: silentLogger }),
   ],
-])('%s: a file with only the intermediate authority is enough', async (_, open) => {
+])('%s: a file with only the intermediate CA is sufficient', async (_, open) => {
   const store = open();
   await store.get('x', { signal }).catch(() => undefined);
   await store.close();
   expect(requests).toBeGreaterThan(0);
 });
 
-test('receivers of messages: an intermediate authority is enough in the list of this machine, or in a folder of SSL_CERT_DIR', async () => {
-  const company = createAuthority('of a company', { intermediate: true });
+test('notification receivers: an intermediate CA in the system bundle or in an SSL_CERT_DIR directory is sufficient', async () => {
+  const company = createAuthority('a corporate CA', { intermediate: true });
   const issued = company.issue({ commonName: 'server', names: ['127.0.0.1'] });
   const own = createServer({ cert: `${issued.certificate}\n${company.certificate}`, key: issued.key }, (_, response) => response.end(''));
   await new Promise<void>((resolve) => void own.listen(0, '127.0.0.1', resolve));
@@ -68,7 +68,7 @@ test('receivers of messages: an intermediate authority is enough in the list of 
   own.close();
 });
 
-test('an authority may be saved as DER, as Windows exports it; a file without one is named', () => {
+test('a CA certificate may be in DER format, as Windows exports it; a file without a certificate is rejected', () => {
   const file = join(folder, 'ca.cer');
   writeFileSync(file, Buffer.from(authority.certificate.replaceAll(/-----.*-----|\s/g, ''), 'base64'));
   expect(readCertificates(file).trim()).toBe(authority.certificate.trim());

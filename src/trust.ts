@@ -1,8 +1,8 @@
-/** Whom outgoing TLS connections trust. */
+/** The CA certificates that outgoing TLS connections trust. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** The bundles of Debian, Fedora, SUSE and Alpine. Node's own loader reads thousands of small files instead, which takes a second. */
+/** The CA bundles of Debian, Fedora, SUSE and Alpine. Node's own loader reads thousands of small files instead, which takes a second. */
 const BUNDLES = [
   '/etc/ssl/certs/ca-certificates.crt',
   '/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem',
@@ -12,16 +12,16 @@ const BUNDLES = [
 ];
 
 /**
- * Every certificate in the list counts, as in Go and curl. By default Node demands the root as well, but cert-manager and Vault often
- * give only the intermediate authority.
+ * Every certificate in the list is a trust anchor, as in Go and curl. By default Node also requires the root CA, but
+ * cert-manager and Vault often provide only the intermediate CA.
  */
 export const TRUST_EACH = { allowPartialTrustChain: true } as const;
 
 let done = false;
 
 /**
- * Makes Node trust the authorities of this machine. By default Node knows only its own list, which lacks a company's authority.
- * Applies to every TLS connection of this process that names no authority. Node before 22.19 keeps its own list.
+ * Makes Node trust the system CAs. By default Node uses only its built-in list, which lacks corporate CAs. This applies
+ * to every TLS connection in this process that specifies no CA. Node before 22.19 keeps its built-in list.
  */
 export function trustMachine(env: NodeJS.ProcessEnv = process.env): void {
   const tls = process.getBuiltinModule('node:tls');
@@ -39,7 +39,7 @@ function bundled({ SSL_CERT_FILE: named }: NodeJS.ProcessEnv): readonly string[]
   return undefined;
 }
 
-/** As in Go, they count beside the bundle, and colons separate them. */
+/** As in Go, these colon-separated directories are used in addition to the bundle. */
 function inFolders({ SSL_CERT_DIR: folders = '' }: NodeJS.ProcessEnv): readonly string[] {
   return folders
     .split(':')
@@ -54,7 +54,7 @@ function namesIn(folder: string): readonly string[] {
   }
 }
 
-/** Empty for a file that cannot be read. */
+/** Returns an empty list if the file cannot be read. */
 function certificatesIn(path: string): readonly string[] {
   try {
     return readFileSync(path, 'latin1').match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];

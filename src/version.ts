@@ -1,4 +1,4 @@
-/** The version in package.json, which lies beside both src and dist, and inside the single executable. */
+/** The version comes from package.json, which is next to both src and dist, and is embedded in the single executable. */
 import { readFileSync } from 'node:fs';
 import { getAsset, isSea } from 'node:sea';
 

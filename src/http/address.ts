@@ -3,15 +3,15 @@ import type { AddressInfo, Server } from 'node:net';
 import { WardenError } from '../errors.ts';
 
 export interface Address {
-  /** Empty = every address of the machine. */
+  /** An empty string means all interfaces. */
   readonly host: string;
   readonly port: number;
 }
 
-/** Looking up the name of a host can take long. */
+/** Resolving a host name can take a long time. */
 const BIND_MS = 10_000;
 
-/** For Node only those of IPv4. For etcd, Prometheus and other programs in Go, and so for their users, it also means those of IPv6. */
+/** For Node this means IPv4 only. For etcd, Prometheus and other Go software, and therefore for their users, it includes IPv6. */
 const EVERY_ADDRESS = '0.0.0.0';
 
 /** @throws WardenError `config-invalid` */
@@ -39,10 +39,10 @@ export async function bind(server: Server, address: Address, option: string): Pr
     await new Promise<void>((resolve, reject) => {
       const refuse = (error: NodeJS.ErrnoException): void => {
         const reasons: Record<string, readonly [string, string]> = {
-          EADDRINUSE: ['another process listens there', 'find the process with `ss -ltnp`; it may be another etcd-warden'],
-          EADDRNOTAVAIL: ['this machine has no such address', `set ${option} to an address of this machine`],
-          EACCES: ['a port below 1024 needs a capability', 'choose a port from 1024 on'],
-          ENOTFOUND: ['the name does not resolve', `set ${option} to an address`],
+          EADDRINUSE: ['the address is already in use', 'find the process with `ss -ltnp`; it may be another etcd-warden'],
+          EADDRNOTAVAIL: ['this host has no such address', `set ${option} to an address of this host`],
+          EACCES: ['a port below 1024 requires the CAP_NET_BIND_SERVICE capability', 'choose port 1024 or higher'],
+          ENOTFOUND: ['the name does not resolve', `set ${option} to an IP address`],
         };
         const [reason, hint] = reasons[error.code ?? ''] ?? [error.message, undefined];
         reject(
@@ -54,7 +54,7 @@ export async function bind(server: Server, address: Address, option: string): Pr
         refuse(new Error(`the name did not resolve within ${BIND_MS / 1000} s`));
       });
       server.once('error', refuse);
-      // Without a host, Node takes every address, also on a machine without IPv6.
+      // Without a host, Node listens on all interfaces, even on a system without IPv6.
       const host = isEvery ? {} : { host: address.host };
       server.listen({ ...host, port: address.port, backlog: 512 }, () => {
         server.off('error', refuse);

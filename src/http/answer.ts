@@ -1,4 +1,4 @@
-/** HTTP answers. All of them are JSON, except the metrics page. */
+/** HTTP responses. All are JSON, except the metrics and the status page. */
 import type { ServerResponse } from 'node:http';
 
 export interface Answer {
@@ -22,7 +22,7 @@ export function send(response: ServerResponse, answer: Answer): void {
   response.end(answer.body);
 }
 
-/** The answer as text. For an unreadable request node:http provides no response object. */
+/** Serializes a response. node:http provides no response object for a malformed request. */
 export function rawAnswer(answer: Answer, statusText: string): string {
   const headers = Object.entries({ ...headersOf(answer), Connection: 'close' }).map(([name, value]) => `${name}: ${value}\r\n`);
   return `HTTP/1.1 ${answer.status} ${statusText}\r\n${headers.join('')}\r\n${String(answer.body)}`;

@@ -1,24 +1,27 @@
 /**
- * Limits how fast one client's requests reach node:http, and how long the client may take. node:http processes a chunk of
- * 64 KiB without a pause: up to 1900 requests, which block the event loop for 50 ms. This stream passes on small pieces
- * instead, and holds the next piece back until the earlier requests are answered.
+ * Limits how fast one client's requests reach node:http, and how long the client may take. node:http processes a 64 KiB
+ * chunk without yielding: up to 1900 requests, which block the event loop for 50 ms. This stream forwards small pieces
+ * instead, and holds back the next piece until the earlier requests have their responses.
  */
 import { Duplex } from 'node:stream';
 import type { Socket } from 'node:net';
 
-/** Room for seven of the shortest requests. */
+/** Fits seven of the shortest possible requests. */
 const PIECE_BYTES = 256;
-/** How long the socket stays open after the last answer. An immediate reset would keep a sending client from reading the answer. */
+/**
+ * How long the socket stays open after the last response. An immediate reset would prevent a client that is still
+ * sending from reading the response.
+ */
 const LINGER_MS = 1_000;
 
 export interface ConnectionLimits {
-  /** Time for the client to send the headers of its next request. */
+  /** The timeout for the client to send the headers of its next request. */
   readonly requestMs: number;
-  /** Time from a request until its answer is sent. */
+  /** The timeout from receiving a request until its response is sent. */
   readonly answerMs: number;
 }
 
-/** Identifies a connection of a listener. A TLS socket is another object than the accepted socket, but has the same peer. */
+/** Identifies a connection of a listener. A TLS socket is a different object than the accepted socket, but has the same peer. */
 export function peerOf({ remoteAddress, remotePort }: Socket): string {
   return `${remoteAddress} ${remotePort}`;
 }
@@ -29,14 +32,14 @@ export class Connection extends Duplex {
   readonly #limits: ConnectionLimits;
   readonly #onLate: (connection: Connection) => void;
   #deadline: NodeJS.Timeout;
-  /** Received, but not passed on yet. */
+  /** Data that has been received but not yet forwarded. */
   #rest: Buffer = Buffer.alloc(0);
   #ended = false;
   #unanswered = 0;
   #begun = false;
   #last = false;
 
-  /** @param onLate called if the client began a request and did not finish its headers in time */
+  /** @param onLate called if the client started a request and did not finish its headers in time */
   constructor(socket: Socket, limits: ConnectionLimits, onLate: (connection: Connection) => void) {
     super();
     this.peer = peerOf(socket);
@@ -57,7 +60,7 @@ export class Connection extends Duplex {
     return this.#unanswered > 0;
   }
 
-  /** Call when a request starts, and {@link answered} when it ends, even if the client has left. */
+  /** Call this when a request starts, and {@link answered} when it finishes, even if the client has disconnected. */
   requested(): void {
     this.#unanswered += 1;
     this.#restart(this.#limits.answerMs);
@@ -105,14 +108,14 @@ export class Connection extends Duplex {
   }
 
   override _read(): void {
-    // #pass pushes the data.
+    // Data is pushed when it is forwarded, not on demand.
   }
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, done: (error?: Error | null) => void): void {
     this.#socket.write(chunk, done);
   }
 
-  /** Runs after the last answer. Ignores further data until the client closes, or LINGER_MS have passed. */
+  /** Runs after the last response. Ignores further data until the client closes the connection or LINGER_MS have passed. */
   override _final(done: () => void): void {
     this.#last = true;
     this.#rest = Buffer.alloc(0);

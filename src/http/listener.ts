@@ -15,7 +15,7 @@ import { OpenConnections } from './open-connections.ts';
 
 export interface Request {
   readonly method: string;
-  /** Not percent-decoded. */
+  /** The path is not percent-decoded. */
   readonly path: string;
   readonly headers: IncomingMessage['headers'];
 }
@@ -29,28 +29,28 @@ export interface Tls {
 
 export interface Service {
   readonly handler: Handler;
-  /** Undefined = plain HTTP. */
+  /** Undefined means plain HTTP. */
   readonly tls?: Tls | undefined;
 }
 
 export interface ListenerOptions extends Service {
   readonly address: Address;
-  /** Name of the option with the address, for errors and logs. */
+  /** The name of the option that sets the address, for errors and logs. */
   readonly option: string;
   readonly logger: Logger;
   readonly maxConnections?: number;
-  /** Time limit for a TLS handshake, and for the headers of a request. */
+  /** The timeout for a TLS handshake, and for the headers of a request. */
   readonly headersTimeoutMs?: number;
 }
 
 export interface Listener {
   readonly address: Address;
   /**
-   * Uses another handler from the next request on, and another certificate (or none) from the next connection on.
-   * @throws WardenError `config-invalid` if certificate and key cannot be used; the listener is then unchanged
+   * Switches the handler from the next request on, and the certificate (or none) from the next connection on.
+   * @throws WardenError `config-invalid` if the certificate and key cannot be used; the listener is then unchanged
    */
   serve(service: Service): void;
-  /** Closes idle connections at once, and the others after a second. */
+  /** Closes idle connections immediately, and busy connections after a second. */
   close(): Promise<void>;
 }
 
@@ -62,14 +62,14 @@ const ANSWER_MS = 30_000;
 
 type Unreadable = readonly [answer: Answer, statusText: string];
 const BAD_REQUEST: Unreadable = [problem(400, 'bad-request', 'the request is not valid HTTP'), 'Bad Request'];
-const TOO_LATE: Unreadable = [problem(408, 'request-timeout', 'the request headers took too long'), 'Request Timeout'];
-const TOO_LONG = problem(413, 'body-too-long', 'the request body is longer than 64 KiB; send none');
+const TOO_LATE: Unreadable = [problem(408, 'request-timeout', 'timed out waiting for the request headers'), 'Request Timeout'];
+const TOO_LONG = problem(413, 'body-too-long', 'the request body is longer than 64 KiB; send no body');
 const UNREADABLE: Readonly<Record<string, Unreadable>> = {
   HPE_HEADER_OVERFLOW: [problem(431, 'headers-too-long', 'the request headers are longer than 16 KiB'), 'Request Header Fields Too Large'],
   HPE_CHUNK_EXTENSIONS_OVERFLOW: [TOO_LONG, 'Payload Too Large'],
 };
 
-/** @throws WardenError `address-unusable`, or `config-invalid` if certificate and key cannot be used */
+/** @throws WardenError `address-unusable`, or `config-invalid` if the certificate and key cannot be used */
 export async function listen(options: ListenerOptions): Promise<Listener> {
   const { option, logger } = options;
   const requestMs = options.headersTimeoutMs ?? HEADERS_TIMEOUT_MS;
@@ -94,7 +94,9 @@ export async function listen(options: ListenerOptions): Promise<Listener> {
         .createServer({ ...tls, handshakeTimeout: requestMs, ALPNProtocols: ['http/1.1'] }, admit)
         .on('tlsClientError', (_error, socket) => socket.destroy());
     } catch (error) {
-      throw new WardenError('config-invalid', `${option}: certificate and key cannot be used: ${asError(error).message}`, { cause: error });
+      throw new WardenError('config-invalid', `${option}: the certificate and key cannot be used: ${asError(error).message}`, {
+        cause: error,
+      });
     }
   };
   let tlsServer = secured(options.tls);
@@ -133,7 +135,7 @@ export async function listen(options: ListenerOptions): Promise<Listener> {
 }
 
 function refuse(socket: Duplex, [answer, statusText]: Unreadable): void {
-  // While another answer is being sent, an error message would end up in the middle of that answer.
+  // While another response is being sent, an error response would be interleaved with it.
   if (socket.writable && !(socket instanceof Connection && socket.busy)) socket.end(rawAnswer(answer, statusText));
   else socket.destroy();
 }
@@ -142,8 +144,8 @@ async function respond(request: IncomingMessage, response: ServerResponse, handl
   try {
     send(response, await answerTo(request, handler));
   } catch (thrown) {
-    options.logger.error({ error: asError(thrown), listener: options.option }, 'cannot answer a request');
-    send(response, problem(500, 'failed', "unexpected error; the daemon's log has the reason"));
+    options.logger.error({ error: asError(thrown), listener: options.option }, 'failed to handle a request');
+    send(response, problem(500, 'failed', 'unexpected error; see the daemon log for the cause'));
   }
 }
 

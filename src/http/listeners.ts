@@ -1,4 +1,4 @@
-/** The two listeners of the daemon: probes with metrics, and the API. */
+/** Manages the daemon's two listeners: one for probes and metrics, and one for the API. */
 import { readFileSync } from 'node:fs';
 import { isLoopback } from '../config/endpoint.ts';
 import { toUtf8 } from '../config/files.ts';
@@ -31,9 +31,9 @@ export class Listeners {
   readonly #open = new Map<Name, Open>();
   #settings: Settings | undefined;
   #token: () => string | undefined = () => undefined;
-  /** The last failure of `refresh`, so that the log has it once and not every minute. */
+  /** The last `refresh` failure, so that it is logged once instead of every minute. */
   #logged: string | undefined;
-  /** Changes run one after the other. */
+  /** Serializes changes. */
   #changing: Promise<void> = Promise.resolve();
 
   constructor(sources: { readonly probes: ProbeSource; readonly api: ApiSource }, logger: Logger) {
@@ -41,7 +41,7 @@ export class Listeners {
     this.#logger = logger;
   }
 
-  /** The bound address. */
+  /** Returns the bound address. */
   address(name: Name): Address | undefined {
     return this.#open.get(name)?.listener.address;
   }
@@ -56,8 +56,8 @@ export class Listeners {
   }
 
   /**
-   * Call once a minute. Reads the certificate and the token again, and opens a listener that is missing because its port
-   * was taken during a reload. After a failure the old certificate and token stay in use.
+   * Call once a minute. Re-reads the certificate and the token, and opens any listener that is missing because its port
+   * was in use during a reload. After a failure the old certificate and token stay in use.
    */
   refresh(): Promise<void> {
     return this.#inTurn(() => this.#refresh());
@@ -79,7 +79,7 @@ export class Listeners {
   async #apply(settings: Settings): Promise<void> {
     checkApi(settings.api);
     const token = tokenReader(settings.api.token, this.#logger);
-    // If the file breaks before the first call, this token stays in use.
+    // If the file becomes invalid before the first request, this token stays in use.
     if (settings.api.listen !== undefined) token();
     const wanted = this.#wanted(settings, token);
     const stays = (name: Name): boolean => sameAddress(this.#open.get(name)?.wanted.address, wanted.get(name)?.address);
@@ -109,7 +109,8 @@ export class Listeners {
       this.#logged = undefined;
     } catch (thrown) {
       const error = asError(thrown);
-      if (error.message !== this.#logged) this.#logger.error({ error }, 'the listeners cannot be renewed; open ones keep their settings');
+      if (error.message !== this.#logged)
+        this.#logger.error({ error }, 'failed to refresh the listeners; open listeners keep their settings');
       this.#logged = error.message;
     }
   }
@@ -136,7 +137,7 @@ export class Listeners {
     try {
       opened = await this.#openAll(coming);
     } catch (error) {
-      // The new listener may need a port of an old one: the two swap their ports, or one widens to every address.
+      // The new listener may need the port of an old listener: the two swap ports, or one changes to all interfaces.
       if (![...coming.values()].some(({ address }) => ports.has(address.port))) throw error;
       await closeAll(leaving);
       for (const name of leaving.keys()) this.#open.delete(name);
@@ -150,7 +151,7 @@ export class Listeners {
     return opened;
   }
 
-  /** Opens all of them or none. */
+  /** Opens all of the listeners, or none. */
   async #openAll(wanted: ReadonlyMap<Name, Wanted>): Promise<Map<Name, Open>> {
     const opened = new Map<Name, Open>();
     try {
@@ -171,25 +172,29 @@ function sameAddress(a: Address | undefined, b: Address | undefined): boolean {
   return a !== undefined && b !== undefined && a.host === b.host && a.port === b.port;
 }
 
-/** Loading the configuration checks the same. This second check guards the place that opens the API to a network. */
+/** Configuration loading performs the same checks. They are repeated here, where the API is exposed to the network. */
 export function checkApi(api: Config['api']): void {
   if (api.listen === undefined) return;
   const { host } = parseAddress(api.listen, 'api.listen');
   if (api.token === undefined) {
-    throw new WardenError('config-invalid', 'api.listen: the API needs a token', {
+    throw new WardenError('config-invalid', 'api.listen: the API requires a token', {
       hint: 'write a random token to a file that only the daemon can read, and set api.tokenFile',
     });
   }
   if ((api.certFile === undefined) !== (api.keyFile === undefined))
-    throw new WardenError('config-invalid', 'api.certFile and api.keyFile belong together; set both or neither');
+    throw new WardenError('config-invalid', 'api.certFile and api.keyFile must be set together; set both or neither');
   if (!isLoopback(api.listen) && api.certFile === undefined) {
-    throw new WardenError('config-invalid', `api.listen: ${host === '' ? 'every address' : host} is open to the network, which needs TLS`, {
-      hint: 'set api.certFile and api.keyFile, or listen on 127.0.0.1',
-    });
+    throw new WardenError(
+      'config-invalid',
+      `api.listen: ${host === '' ? 'the wildcard address' : host} is exposed to the network, which requires TLS`,
+      {
+        hint: 'set api.certFile and api.keyFile, or listen on 127.0.0.1',
+      },
+    );
   }
 }
 
-/** @throws WardenError `config-invalid` if the files cannot be read or do not belong together */
+/** @throws WardenError `config-invalid` if the files cannot be read or do not match */
 function tlsOf({ certFile, keyFile }: Config['api']): Tls | undefined {
   if (certFile === undefined || keyFile === undefined) return undefined;
   try {
@@ -203,9 +208,9 @@ function tlsOf({ certFile, keyFile }: Config['api']): Tls | undefined {
 }
 
 /**
- * Reads the API token for each call, so that a changed file takes effect at once. If the file holds no usable token, for
- * example because it is half written, the old token stays valid. If the file is missing, the API refuses every call.
- * The log has each failure once.
+ * Reads the API token for each request, so that a changed file takes effect immediately. If the file contains no usable
+ * token, for example because it is half written, the old token stays valid. If the file is missing, the API rejects
+ * every request. Each failure is logged once.
  */
 function tokenReader(secret: Secret | undefined, logger: Logger): () => string | undefined {
   let last: string | undefined;
@@ -223,7 +228,7 @@ function tokenReader(secret: Secret | undefined, logger: Logger): () => string |
       if (error.message !== logged) {
         const consequence = keeps
           ? 'the new API token is unusable; the old one stays valid'
-          : 'the API has no token and refuses every call';
+          : 'the API has no token and rejects every request';
         logger.error({ error }, consequence);
       }
       logged = error.message;

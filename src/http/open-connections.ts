@@ -2,19 +2,19 @@
 import type { Server, Socket } from 'node:net';
 import { peerOf, type Connection } from './connection.ts';
 
-/** Time for running requests when the listener closes. */
+/** The grace period for in-flight requests when the listener closes. */
 const CLOSE_MS = 1_000;
 
 interface OpenConnection {
   readonly socket: Socket;
-  /** Missing during a TLS handshake. */
+  /** Undefined during the TLS handshake. */
   connection?: Connection;
 }
 
 export class OpenConnections {
   readonly #server: Server;
   readonly #limit: number;
-  /** By the client's address and port; the connection that has been idle longest comes first. */
+  /** Keyed by client address and port, in least recently used order. */
   readonly #open = new Map<string, OpenConnection>();
 
   constructor(server: Server, limit: number) {
@@ -33,8 +33,8 @@ export class OpenConnections {
   }
 
   /**
-   * When the listener is full, closes the connection that has been idle longest. Node's own limit refuses the newest
-   * connection instead, so that idle clients would lock out the probes.
+   * When the listener is full, closes the connection that has been idle longest. Node's own limit rejects the newest
+   * connection instead, which would let idle clients lock out the probes.
    */
   #add(socket: Socket): void {
     const peer = peerOf(socket);
@@ -50,7 +50,7 @@ export class OpenConnections {
     entry.socket.destroy();
   }
 
-  /** Closes idle connections at once, and the others after {@link CLOSE_MS}. */
+  /** Closes idle connections immediately, and busy connections after {@link CLOSE_MS}. */
   async close(): Promise<void> {
     const closed = new Promise<void>((resolve) => this.#server.close(() => resolve()));
     for (const { socket, connection } of this.#open.values()) if (connection?.busy !== true) socket.destroy();

@@ -1,4 +1,4 @@
-/** The paths of the probes and of the API (docs/api.md). */
+/** The routes of the probes and the API (docs/api.md). */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { isIP } from 'node:net';
 import { json, problem, type Answer } from './answer.ts';
@@ -7,19 +7,19 @@ import { pageAnswer, render } from './page/answer.ts';
 import { reportWithoutDetails, withoutDetails } from './page/without-details.ts';
 import type { ApiSource, ProbeSource, ReadyReport } from './types.ts';
 
-/** Requests within this time share one answer: metrics and the status page are expensive to compute. */
+/** Requests within this time share one response, because the metrics and the status page are expensive to compute. */
 const SHARED_MS = 1_000;
 
 export interface PageOptions {
-  /** From {@link acceptedHosts}. */
+  /** The result of {@link acceptedHosts}. */
   readonly hosts: ReadonlySet<string>;
-  /** False: the status page and /readyz show no addresses, names of members and errors. */
+  /** If false, the status page and /readyz hide addresses, member names and errors. */
   readonly details: boolean;
 }
 
 /**
- * `/healthz` reports only that the process works: restarting the daemon would not help against an old backup.
- * `/readyz` reports on the backups.
+ * `/healthz` reports only that the process is alive, because restarting the daemon would not fix a stale backup.
+ * `/readyz` reports the state of the backups.
  */
 export function probeRoutes(source: ProbeSource, { hosts, details }: PageOptions): Handler {
   const metrics = shared(async () => {
@@ -27,7 +27,7 @@ export function probeRoutes(source: ProbeSource, { hosts, details }: PageOptions
     return { status: 200, contentType, body: Buffer.from(body) };
   }, SHARED_MS);
   const page = shared(async () => render(details ? source.page() : withoutDetails(source.page())), SHARED_MS);
-  // Probes keep their status code whatever they send: the kubelet sends the address of the pod as Host, and others a name.
+  // Probes get the same status code for any Host header: the kubelet sends the pod IP, and other clients send a name.
   const ready = (request: Request): Answer => {
     const report = source.ready();
     const status = report.ready ? 200 : 503;
@@ -42,16 +42,16 @@ export function probeRoutes(source: ProbeSource, { hosts, details }: PageOptions
   ]);
   return (request) => {
     const answer = answers.get(request.path);
-    if (answer === undefined) return problem(404, 'not-found', 'the paths are /, /healthz, /readyz and /metrics');
+    if (answer === undefined) return problem(404, 'not-found', 'no such path; the paths are /, /healthz, /readyz and /metrics');
     return onlyGet(request) ?? answer(request);
   };
 }
 
 export interface ApiOptions {
   readonly source: ApiSource;
-  /** Called for each request. Undefined = refuse every request. */
+  /** Called for each request. If it returns undefined, the request is rejected. */
   readonly token: () => string | undefined;
-  /** From {@link acceptedHosts}. */
+  /** The result of {@link acceptedHosts}. */
   readonly hosts: ReadonlySet<string>;
 }
 
@@ -77,7 +77,7 @@ export function apiRoutes(options: ApiOptions): Handler {
     if (refused !== undefined) return refused;
     const view = job === undefined ? source.status() : source.job(job);
     if (view !== undefined) return json(200, view);
-    return problem(404, 'unknown-job', 'no such job; the daemon remembers the last hundred until it stops');
+    return problem(404, 'unknown-job', 'no such job; the daemon keeps the last 100 jobs until it stops');
   };
 }
 
@@ -96,19 +96,19 @@ function startBackup(source: ApiSource, cluster: string): Answer {
   }
 }
 
-/** By DNS rebinding a foreign web page can reach a loopback address, but that page cannot choose the Host header. */
+/** With DNS rebinding, a foreign web page can reach a loopback address, but it cannot choose the Host header. */
 function wrongHost(request: Request, hosts: ReadonlySet<string>): Answer | undefined {
   if (isOwnHost(request, hosts)) return undefined;
   return problem(421, 'wrong-host', 'the Host header has an unknown name; add the name to api.hosts');
 }
 
-/** Also true for an address: a foreign web page comes with the name of its own site. */
+/** Also true for an IP address, because a foreign web page sends the name of its own site. */
 function isOwnHost(request: Request, hosts: ReadonlySet<string>): boolean {
   const host = hostOf(request.headers.host);
   return host !== undefined && (hosts.has(host) || isIP(host) !== 0);
 }
 
-/** The host of a Host header without its port; undefined if the header is invalid. */
+/** Returns the host of a Host header without its port, or undefined if the header is invalid. */
 function hostOf(header: string | undefined): string | undefined {
   const match = /^(?:\[([0-9a-fA-F:.]+)\]|([A-Za-z0-9._-]+))(?::\d{1,5})?$/.exec(header ?? '');
   return (match?.[1] ?? match?.[2])?.toLowerCase();
@@ -130,17 +130,17 @@ function onlyGet(request: Request): Answer | undefined {
 }
 
 function notAllowed(allow: string): Answer {
-  return problem(405, 'method-not-allowed', `allowed: ${allow}`, { Allow: allow });
+  return problem(405, 'method-not-allowed', `allowed methods: ${allow}`, { Allow: allow });
 }
 
-/** The names that a Host header may have, in lower case and without ports. */
+/** Returns the names that are accepted in a Host header, in lower case and without ports. */
 export function acceptedHosts(listenHost: string, configured: readonly string[]): Set<string> {
   const own = listenHost === '' || listenHost === '0.0.0.0' || listenHost === '::' ? [] : [listenHost];
   const local = ['localhost', '127.0.0.1', '::1'];
   return new Set([...own, ...local, ...configured].map((host) => (isIP(host) === 6 ? host : host.split(':')[0]!).toLowerCase()));
 }
 
-/** Calls within `forMs` share one result of `make`. After a failure the next call tries again. */
+/** Calls within `forMs` share one result of `make`. After a failure the next call retries. */
 function shared<T>(make: () => Promise<T>, forMs: number): () => Promise<T> {
   let current: { readonly result: Promise<T>; readonly sinceMs: number } | undefined;
   return () => {

@@ -1,4 +1,4 @@
-/** The daemon's side of the probes and the API. */
+/** The interfaces that the daemon implements for the probes and the API. */
 import type { PageModel } from './page/model.ts';
 
 export interface Reason {
@@ -6,7 +6,7 @@ export interface Reason {
   /** One of the reasons in docs/api.md. */
   readonly code: string;
   readonly message: string;
-  /** What to do now: {@link Step}, as in the JSON of `doctor`. Absent if there is nothing to do. */
+  /** The next steps ({@link Step}), as in the JSON of `doctor`. Absent if there is nothing to do. */
   readonly steps?: readonly Record<string, unknown>[];
 }
 
@@ -21,7 +21,7 @@ export interface ReadyReport {
         readonly ageSeconds: number | null;
         readonly maxAgeSeconds: number;
         readonly role: string;
-        /** The moments that can be restored. Absent if no changes are recorded. */
+        /** The point-in-time recovery window. Absent if there is no change log. */
         readonly window?: object;
       }
     >
@@ -31,7 +31,7 @@ export interface ReadyReport {
 export interface ProbeSource {
   ready(): ReadyReport;
   metrics(): Promise<{ readonly contentType: string; readonly body: string }>;
-  /** Must be quick: it may use only what the daemon knows already. */
+  /** Must be fast: it may use only state that the daemon already has. */
   page(): PageModel;
 }
 
@@ -41,7 +41,7 @@ export type StartAnswer =
 
 export interface ApiSource {
   startBackup(cluster: string): StartAnswer;
-  /** JSON, or undefined for an unknown id. */
+  /** Returns the job as JSON, or undefined for an unknown ID. */
   job(id: string): unknown;
   status(): unknown;
   readonly stopping: boolean;

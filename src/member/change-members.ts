@@ -1,4 +1,4 @@
-/** The commands `member list|add|remove|promote`. */
+/** Implements `member list|add|remove|promote`. */
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { WardenError } from '../errors.ts';
@@ -21,21 +21,21 @@ import { joiningFor } from './joining.ts';
 import { type Addition, type Change, type MemberGate, stopIfRefused } from './rules.ts';
 import { healthyOf, votersOf } from '../etcd/voters.ts';
 
-/** Milliseconds for the question whether a process listens at a peer URL. */
+/** The timeout for checking whether a process listens at a peer URL. */
 const PEER_PATIENCE_MS = 2_000;
-/** Milliseconds that a learner may need from MAX_LAG to what etcd calls in sync. */
+/** How long a learner may take to get from MAX_LAG to what etcd considers in sync. */
 const PROMOTION_PATIENCE_MS = 60_000;
 
 interface AddRequest {
   readonly cluster: string;
   readonly action: 'add';
   readonly name: string;
-  /** Separated by commas. */
+  /** A comma-separated list. */
   readonly peerUrls: string;
   readonly voter: boolean;
-  /** Wait until the member has started, has caught up, votes and has the same data. */
+  /** Wait until the member has started, has caught up, is a voter and has the same data as the other members. */
   readonly wait: boolean;
-  /** Undefined = no limit. */
+  /** Undefined means no timeout. */
   readonly timeoutMs: number | undefined;
 }
 
@@ -48,9 +48,9 @@ export interface MemberPlan {
   readonly view: ClusterView;
   readonly change: Change;
   readonly gates: readonly MemberGate[];
-  /** `join`: an earlier command added the member, so only the wait is left. */
+  /** `join`: an earlier command added the member, so only the wait remains. */
   readonly stage: 'change' | 'join' | 'nothing';
-  /** Undefined while a new member is not in the list. */
+  /** Undefined while a new member is not in the member list. */
   readonly member: Member | undefined;
   readonly start: StartWith | undefined;
 }
@@ -84,7 +84,7 @@ export async function listMembers(cluster: string, context: JobContext): Promise
 
 /**
  * Takes no lock and changes nothing.
- * @throws WardenError `usage`, `member-missing`, and why no member answers
+ * @throws WardenError `usage`, `member-missing`, or the connection error if no member responds
  */
 export async function planMemberChange(request: MemberRequest, context: JobContext): Promise<MemberPlan> {
   const target = targetOf(request.cluster, context);
@@ -100,14 +100,14 @@ async function planAddition(
   { name, peerUrls: text, voter }: AddRequest,
   { access, context: { signal }, look }: Target,
 ): Promise<MemberPlan & { readonly change: Addition; readonly start: StartWith }> {
-  // ETCD_INITIAL_CLUSTER separates names by commas and equals signs.
+  // ETCD_INITIAL_CLUSTER uses commas and equals signs as separators.
   if (!/^[^\s,=\p{Cc}]+$/u.test(name))
     throw new WardenError('usage', `${JSON.stringify(name)} is not a valid member name`, {
-      hint: 'use a name without spaces, control characters, commas and =',
+      hint: 'use a name without spaces, control characters, commas or =',
     });
   const peerUrls = parsePeerUrls(text, name);
   const view = await look();
-  // A second voter would stop the cluster until it has caught up, whatever bugs a release has.
+  // A second voter would block the cluster until it has caught up, so a learner is used regardless of known bugs.
   const learner = !voter && (votersOf(view).length === 1 || joiningFor(view.members).as === 'learner');
   const change: Addition = { kind: 'add', name, peerUrls, learner, forced: voter, busy: [] };
   const member = view.members.find(
@@ -116,21 +116,20 @@ async function planAddition(
   if (member === undefined) {
     const busy = await askPeers([{ name, peerUrls, id: 0n }], access.tls, { signal, patienceMs: PEER_PATIENCE_MS });
     const asked = { ...change, busy };
-    // etcd chooses the id, which no setting contains.
+    // etcd assigns the ID, and no setting contains it.
     const start = startWith(name, 0n, [...view.members, { id: 0n, name, peerUrls, clientUrls: [], learner }]);
     return { view, change: asked, gates: gatesFor(view, asked), stage: 'change', member, start };
   }
   const start = startWith(name, member.id, view.members);
   if (!member.learner) return { view, change, gates: [], stage: member.readMs === undefined ? 'join' : 'nothing', member, start };
-  // The command waits until the member runs and has caught up.
+  // The command waits until the member is running and has caught up.
   const gates = gatesFor(view, { kind: 'promote', member }).filter(({ rule }) => rule !== 'not-started' && rule !== 'not-caught-up');
   return { view, change, gates, stage: 'join', member, start };
 }
 
 /**
  * @param onStart called when the operator has to start etcd
- * @throws WardenError `refused`, `locked`, `interrupted`, `timeout`, `outcome-unknown`, and
- *   refusals of etcd
+ * @throws WardenError `refused`, `locked`, `interrupted`, `timeout`, `outcome-unknown`, or a rejection by etcd
  */
 export async function changeMembers(
   request: MemberRequest,
@@ -192,7 +191,7 @@ interface Changed {
 
 async function promote(given: string, before: ClusterView, target: Target): Promise<Changed> {
   const { cluster, context, look } = target;
-  const done = await withLock(target, before, `promoting ${given} of ${cluster.name}`, async (lock) => {
+  const done = await withLock(target, before, `promoting ${given} in ${cluster.name}`, async (lock) => {
     const view = await look();
     const member = memberNamed(view, given);
     if (!member.learner) return member;
@@ -234,7 +233,7 @@ async function withLock<T>(
 ): Promise<T> {
   const { keyPrefix } = cluster;
   const endpoints = healthyOf(view).flatMap(({ endpoint }) => endpoint ?? []);
-  // Without healthy voters the configured endpoints say why there is no quorum.
+  // Without healthy voters, the errors from the configured endpoints explain why there is no quorum.
   const healthy = endpoints.length === 0 ? access : accessThrough(access, endpoints);
   const coordination = cluster.coordinate ? openCoordination(healthy, { keyPrefix, clusterId: view.clusterId, logger }) : undefined;
   try {
@@ -246,7 +245,7 @@ async function withLock<T>(
 }
 
 /**
- * @param given name, id, client address or peer URL
+ * @param given a name, ID, client address or peer URL
  * @throws WardenError `member-missing`; `usage` when several members match
  */
 function memberNamed({ members }: ClusterView, given: string): Member {
@@ -266,5 +265,5 @@ function memberNamed({ members }: ClusterView, given: string): Member {
   const hint = `${near === undefined ? '' : `did you mean ${near}? `}the members are ${all.join(', ')}`;
   throw only === undefined
     ? new WardenError('member-missing', `the cluster has no member ${given}`, { hint })
-    : new WardenError('usage', `several members match ${given}: use the id`, { hint });
+    : new WardenError('usage', `several members match ${given}: use the member ID`, { hint });
 }

@@ -1,7 +1,6 @@
 /**
- * Single changes of the member list. When etcd refuses a change for a reason that passes by itself,
- * the change is sent again. After a lost answer it is never sent again: the member list tells
- * whether it happened.
+ * Sends single membership changes. If etcd rejects a change for a transient reason, the change is retried. After a lost
+ * response it is never retried: the member list shows whether it was applied.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { JobContext } from '../context.ts';
@@ -17,29 +16,26 @@ export interface ChangeOptions {
   readonly access: ClusterAccess;
   readonly context: Pick<JobContext, 'signal' | 'progress'>;
   /**
-   * Milliseconds to wait for a refusal to pass. etcd wants 5 s of connections, counted anew after
-   * an election.
+   * How long to retry after a transient rejection. etcd requires members to be connected for 5 s, and restarts that
+   * count after an election.
    */
   readonly patienceMs?: number;
-  /**
-   * Milliseconds to watch the member list after a lost answer. A proposal is decided within a few
-   * elections.
-   */
+  /** How long to poll the member list after a lost response. A proposal is decided within a few elections. */
   readonly settleMs?: number;
 }
 
 const PATIENCE_MS = 30_000;
 const SETTLE_MS = 15_000;
 const POLL_MS = 500;
-/** Refusals that pass by themselves. */
+/** Rejections that clear without intervention. */
 const PASSING = new Set<WardenError['code']>(['peers-not-connected', 'learner-behind']);
 
 type Members = readonly ListedMember[];
 
 /**
- * @returns the new member, and the whole list
- * @throws WardenError the refusal of etcd; `outcome-unknown` when the answer was lost and the list
- *   does not show the change
+ * @returns the new member and the complete member list
+ * @throws WardenError the rejection by etcd; `outcome-unknown` if the response was lost and the member list does not
+ *   show the change
  */
 export async function addMember(
   view: ClusterView,
@@ -74,9 +70,9 @@ export async function promoteMember(view: ClusterView, memberId: bigint, options
 
 interface Request<Result> {
   readonly call: (client: MemberClient, signal: AbortSignal) => Promise<Result>;
-  /** Reads the result of the call from the member list; undefined while the list does not show the change. */
+  /** Derives the result of the call from the member list. Returns undefined while the list does not show the change. */
   readonly found: (members: Members) => Result | undefined;
-  /** Do not ask this member: after its removal it may end before it answers. */
+  /** Do not send the request to this member: once removed, it may exit before it responds. */
   readonly avoid?: bigint;
 }
 
@@ -93,7 +89,7 @@ async function change<Result>(view: ClusterView, what: string, options: ChangeOp
         const refusal = asError(error);
         if (!changedNothing(refusal)) return await lookAfter(refusal, what, clients, options, request);
         if (!(refusal instanceof WardenError && PASSING.has(refusal.code)) || performance.now() >= giveUpMs) throw refusal;
-        context.progress({ step: 'wait', message: `etcd refuses ${what} for now: ${refusal.message}` });
+        context.progress({ step: 'wait', message: `etcd temporarily rejects ${what}: ${refusal.message}` });
         if (refusal.code === 'peers-not-connected') turn++;
       }
       await sleep(POLL_MS, undefined, { signal: context.signal }).catch(() => undefined);
@@ -104,16 +100,16 @@ async function change<Result>(view: ClusterView, what: string, options: ChangeOp
 }
 
 /**
- * Clients of the healthy voters. First the leader, which is connected to all members and knows how
- * far a learner is, then the voters that answer fastest. Each voter judges by its own connections:
- * after a late failure it may call a peer unreachable as long as its streams last, although
- * everything arrives (rafthttp/peer_status.go).
+ * Returns clients for the healthy voters. The leader comes first, because it is connected to all members and knows a
+ * learner's progress, followed by the other voters in order of latency. Each voter decides based on its own
+ * connections: after a late failure it may consider a peer unreachable for as long as its streams last, although all
+ * messages arrive (rafthttp/peer_status.go).
  */
 function clientsFor(view: ClusterView, access: ClusterAccess, avoid: bigint | undefined): MemberClient[] {
   const order = healthyOf(view)
     .filter(({ id }) => id !== avoid)
     .toSorted((a, b) => Number(b.id === view.leader) - Number(a.id === view.leader) || (a.readMs ?? 0) - (b.readMs ?? 0));
-  if (order.length === 0) throw new WardenError('no-quorum', `no other voter of ${view.cluster} answers`);
+  if (order.length === 0) throw new WardenError('no-quorum', `no other voter of ${view.cluster} responds`);
   return order.flatMap(({ endpoint }) => (endpoint === undefined ? [] : [new MemberClient(access, endpoint)]));
 }
 
@@ -124,12 +120,11 @@ async function lookAfter<Result>(
   { context: { signal, progress }, settleMs = SETTLE_MS }: ChangeOptions,
   { found }: Request<Result>,
 ): Promise<Result> {
-  progress({ step: 'wait', message: `the answer to ${what} was lost (${lost.message}); checking the member list` });
+  progress({ step: 'wait', message: `the response to ${what} was lost (${lost.message}); checking the member list` });
   const giveUpMs = performance.now() + settleMs;
   while (!signal.aborted) {
     for (const client of clients) {
-      // 3.4 answers from memory, which only has changes that happened. A member that does not
-      // answer is asked again.
+      // etcd 3.4 responds from memory, which contains only applied changes. A member that does not respond is queried again.
       const list = await client.memberList({ linearizable: true, signal }).catch(() => undefined);
       const result = list && found(list.members);
       if (result !== undefined) return result;
@@ -138,15 +133,15 @@ async function lookAfter<Result>(
     await sleep(POLL_MS, undefined, { signal }).catch(() => undefined);
   }
   if (signal.aborted)
-    throw new WardenError('interrupted', `stopped during ${what}, which may have happened`, {
+    throw new WardenError('interrupted', `interrupted during ${what}, which may have been applied`, {
       hint: 'run the same command again to continue',
       cause: signal.reason,
     });
   throw new WardenError(
     'outcome-unknown',
-    `the answer to ${what} was lost (${lost.message}), and the member list does not show the change`,
+    `the response to ${what} was lost (${lost.message}), and the member list does not show the change`,
     {
-      hint: 'it may still happen: check `etcd-warden member list`, then run the same command again to continue',
+      hint: 'the change may still be applied: check `etcd-warden member list`, then run the same command again to continue',
       cause: lost,
     },
   );

@@ -1,4 +1,4 @@
-/** Rules about the majority, and about members that are not healthy. */
+/** Rules about quorum and unhealthy members. */
 import { knownQuorum, QUORUM_UNKNOWN } from '../etcd/quorum.ts';
 import type { ClusterView, Member } from '../etcd/types.ts';
 import { labelOf } from '../etcd/view.ts';
@@ -9,7 +9,7 @@ import { countText, healthyOf, majority, votersOf, isHealthy } from '../etcd/vot
 export function quorumGate(view: ClusterView): MemberGate {
   const counted = countText(healthyOf(view).length, votersOf(view).length);
   if (!view.quorum && knownQuorum(view) === undefined)
-    return gate('no-quorum', 'refused', QUORUM_UNKNOWN, { hint: 'name a voter with --endpoints' });
+    return gate('no-quorum', 'refused', QUORUM_UNKNOWN, { hint: 'specify a voter with --endpoints' });
   return view.quorum
     ? gate('no-quorum', 'passed', counted)
     : gate('no-quorum', 'refused', `${counted}: the cluster accepts no changes`, { hint: waysOut(view) });
@@ -17,9 +17,9 @@ export function quorumGate(view: ClusterView): MemberGate {
 
 export function waysOut({ cluster }: Pick<ClusterView, 'cluster'>): string {
   return (
-    'first start the members that are stopped: that loses nothing. ' +
-    `If they are lost, \`${command('etcd-warden', 'restore', '--latest', '--plan', '--cluster', cluster)}\` finds the newest data that is left, ` +
-    'also in a member that still runs or on its disk, and prints every step'
+    'first start the stopped members, which loses no data. ' +
+    `If they are lost, \`${command('etcd-warden', 'restore', '--latest', '--plan', '--cluster', cluster)}\` finds the newest data that remains, ` +
+    'including in a running member or on its disk, and prints every step'
   );
 }
 
@@ -36,12 +36,12 @@ export function quorumAfterGate(view: ClusterView, change: Change): MemberGate[]
         gate(
           'last-voter',
           'refused',
-          `${label} is the only voter${voters === 1 ? '' : ' that answers'}: the cluster cannot work without it`,
+          `${label} is the only voter${voters === 1 ? '' : ' that responds'}: the cluster cannot work without it`,
           {
             member: label,
             hint:
               voters === 1
-                ? 'add another member first, and wait until it votes; to end the cluster, stop its etcd'
+                ? 'add another member first, and wait until it is a voter; to shut down the cluster, stop etcd on this member'
                 : 'start the other members first',
           },
         ),
@@ -53,31 +53,33 @@ export function quorumAfterGate(view: ClusterView, change: Change): MemberGate[]
   return change.member.learner ? [afterwards(healthy + 1, voters + 1)] : [];
 }
 
-function afterwards(healthy: number, voters: number, hint = 'bring the members back that are down'): MemberGate {
-  return gate('quorum-after', healthy >= majority(voters) ? 'passed' : 'refused', `afterwards ${countText(healthy, voters)}`, { hint });
+function afterwards(healthy: number, voters: number, hint = 'bring back the members that are down'): MemberGate {
+  return gate('quorum-after', healthy >= majority(voters) ? 'passed' : 'refused', `after the change, ${countText(healthy, voters)}`, {
+    hint,
+  });
 }
 
-/** Every voter must answer, except a voter that is removed because it is down. */
+/** Every voter must respond, except a voter that is being removed because it is down. */
 export function downGate(view: ClusterView, change: Change, isPossible: Possible): MemberGate {
   const removed = change.kind === 'remove' ? change.member : undefined;
-  // Without a quorum no member answers reads, so this counts only members that answer nothing.
+  // Without quorum no member serves reads, so only unreachable members count.
   const down = votersOf(view).filter(
     (member) => member.id !== removed?.id && member.started && !isHealthy(member) && (view.quorum || !member.reachable),
   );
   const [first] = down;
-  if (first === undefined) return gate('member-down', 'passed', 'all other voters answer');
-  const why = down.map((member) => `${labelOf(member)}: ${member.error?.message ?? 'it answers no linearizable read'}`).join('; ');
-  // The removal of a member that is down helps, however many are down. So does another voter: `quorum-after` counts it.
+  if (first === undefined) return gate('member-down', 'passed', 'all other voters respond');
+  const why = down.map((member) => `${labelOf(member)}: ${member.error?.message ?? 'it does not serve linearizable reads'}`).join('; ');
+  // Removing a member that is down helps, however many members are down. So does an additional voter, which `quorum-after` counts.
   if (change.kind === 'promote' || (removed !== undefined && (removed.learner || !isHealthy(removed))))
     return gate('member-down', 'warned', `other voters are down too: ${why}`, { member: labelOf(first) });
   const etcd =
     change.kind === 'add'
-      ? '. etcd itself refuses an addition to three voters while one is down, and before 3.5.30 to any number (etcd #21640)'
+      ? '. etcd itself rejects adding a member to three voters while one is down, and before 3.5.30 to any number of voters (etcd #21640)'
       : '';
   return gate('member-down', 'refused', why, {
     member: labelOf(first),
     hint: () => {
-      // A replacement is refused while another member is down too.
+      // A replacement is refused while another member is also down.
       const replace = view.quorum && down.length === 1 ? ', replace it (`etcd-warden member replace`)' : '';
       const remove = isPossible(view, 'remove', first) ? ', or remove it first' : '';
       return first.error?.hint ?? `start it${replace}${remove}${etcd}`;
@@ -85,20 +87,20 @@ export function downGate(view: ClusterView, change: Change, isPossible: Possible
   });
 }
 
-/** Whether no rule refuses the change. */
+/** Returns true if no rule refuses the change. */
 export type Possible = (view: ClusterView, kind: 'remove' | 'promote', member: Member) => boolean;
 
 export function underWayGates(view: ClusterView, change: Change, isPossible: Possible): MemberGate[] {
   const subject = change.kind === 'add' ? undefined : change.member;
-  // The removal of a member that is down helps all the same.
+  // Removing a member that is down still helps.
   const helps = change.kind === 'remove' && change.member.readMs === undefined;
   const others = view.members.filter(({ id }) => id !== subject?.id);
   return pendingGates(view, others, isPossible, { isHarmless: ({ started }) => (started ? change.kind !== 'add' : helps) });
 }
 
 /**
- * etcd itself allows one learner, and counts members that have never started.
- * @param options.more another way out, for the hint
+ * etcd itself allows only one learner, and counts members that have never started.
+ * @param options.more returns an additional remedy for the hint
  */
 export function pendingGates(
   view: ClusterView,
@@ -107,12 +109,12 @@ export function pendingGates(
   options: { readonly isHarmless?: (member: Member) => boolean; readonly more?: (member: Member) => string },
 ): MemberGate[] {
   const pending = others.filter(({ started, learner }) => !started || learner);
-  if (pending.length === 0) return [gate('change-under-way', 'passed', 'no other change is under way')];
+  if (pending.length === 0) return [gate('change-under-way', 'passed', 'no other membership change is in progress')];
   const flags = view.alarms.some(({ type }) => type === 'NOSPACE') ? ['--no-coordinate'] : [];
   return pending.map((member) => {
     const label = labelOf(member);
     const message = member.started
-      ? `${label} is a learner that is not promoted yet`
+      ? `${label} is a learner that has not been promoted yet`
       : `${label} (${member.peerUrls.join(', ')}) was added, but has never been started`;
     const hint = (): string => {
       const commands = (['promote', 'remove'] as const)
@@ -127,13 +129,18 @@ export function pendingGates(
 
 export function corruptGate(view: ClusterView, change: Change): MemberGate {
   const corrupt = view.alarms.filter(({ type }) => type === 'CORRUPT');
-  if (corrupt.length === 0) return gate('corrupt-alarm', 'passed', 'CORRUPT is not armed');
+  if (corrupt.length === 0) return gate('corrupt-alarm', 'passed', 'no CORRUPT alarm is active');
   const nameOf = (id: bigint): string => labelOf(view.members.find((one) => one.id === id) ?? { id, name: '' });
   const names = corrupt.map(({ memberId }) => (memberId === 0n ? 'an unnamed member' : nameOf(memberId))).join(', ');
-  // The removal of the corrupt member is the cure.
+  // Removing the corrupt member is the fix.
   const cures = change.kind === 'remove' && corrupt.every(({ memberId }) => memberId === change.member.id || memberId === 0n);
-  if (cures) return gate('corrupt-alarm', 'warned', `CORRUPT is armed for ${names}`);
-  return gate('corrupt-alarm', 'refused', `CORRUPT is armed for ${names}, so it is unclear whose data is right`, {
-    hint: 'find the right data with `etcd-warden verify` and `etcd-warden status`, then `etcd-warden member replace` the other member',
-  });
+  if (cures) return gate('corrupt-alarm', 'warned', `the CORRUPT alarm is active for ${names}`);
+  return gate(
+    'corrupt-alarm',
+    'refused',
+    `the CORRUPT alarm is active for ${names}, so it is unclear which members have the correct data`,
+    {
+      hint: 'find the correct data with `etcd-warden verify` and `etcd-warden status`, then replace the corrupt member with `etcd-warden member replace`',
+    },
+  );
 }

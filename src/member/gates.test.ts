@@ -13,7 +13,7 @@ function addition(part: Partial<Extract<Change, { kind: 'add' }>> = {}): Change 
 const removal = (member: Member): Change => ({ kind: 'remove', member });
 const promotion = (member: Member): Change => ({ kind: 'promote', member });
 
-/** Rules that did not pass, with their verdicts. */
+/** Returns the rules that did not pass, with their verdicts. */
 function verdicts(sight: ClusterView, change: Change): string[] {
   return gatesFor(sight, change)
     .filter(({ verdict }) => verdict !== 'passed')
@@ -26,8 +26,8 @@ function one(sight: ClusterView, change: Change, rule: MemberGate['rule']): Memb
   return found[0]!;
 }
 
-describe('an addition', () => {
-  test('of a learner to a healthy cluster passes, with a warning about an even number of voters', () => {
+describe('adding a member', () => {
+  test('passes for a learner in a healthy cluster, with a warning about an even number of voters', () => {
     expect(verdicts(sightOf(THREE), addition())).toEqual(['even-voters warned']);
     expect(one(sightOf(THREE), addition(), 'even-voters').message).toBe(
       '4 voters tolerate no more failures than 3: add another member soon',
@@ -36,16 +36,16 @@ describe('an addition', () => {
     expect(one(sightOf(THREE), addition(), 'voter-untried')).toMatchObject({ verdict: 'passed' });
   });
 
-  test('needs quorum, and otherwise the hint names the ways to get it back', () => {
+  test('requires quorum, and otherwise the hint explains how to regain it', () => {
     const lost = sightOf([seen(1n, { is: 'deaf' }), seen(2n, { is: 'down' }), seen(3n, { is: 'down' })]);
     expect(verdicts(lost, addition())).toEqual(['no-quorum refused', 'quorum-after refused', 'member-down refused', 'even-voters warned']);
     expect(one(lost, addition(), 'no-quorum')).toMatchObject({
-      message: '0 of 3 voters answer, 2 are needed: the cluster accepts no changes',
+      message: '0 of 3 voters respond, 2 are needed: the cluster accepts no changes',
       hint: expect.stringMatching(/restore --latest --plan .*newest data/),
     });
   });
 
-  test('needs every voter, as etcd itself does (etcd #21640)', () => {
+  test('requires every voter, as etcd itself does (etcd #21640)', () => {
     const sight = sightOf([seen(1n), seen(2n), seen(3n, { is: 'down' })]);
     expect(verdicts(sight, addition())).toEqual(['member-down refused', 'even-voters warned']);
     expect(one(sight, addition(), 'member-down')).toMatchObject({
@@ -55,11 +55,11 @@ describe('an addition', () => {
     });
   });
 
-  test('as a voter beside a single one stops the cluster, so it needs --voter', () => {
+  test('as a second voter blocks the cluster, so it requires --voter', () => {
     const single = sightOf([seen(1n)]);
     const forced = one(single, addition({ learner: false, forced: true }), 'voter-untried');
     expect(forced).toMatchObject({ verdict: 'overridden', hint: expect.stringContaining('without --voter') });
-    expect(forced.message).toBe('until m9 runs, the cluster accepts neither reads nor writes, because 2 of 2 voters are needed');
+    expect(forced.message).toBe('until m9 is running, the cluster accepts neither reads nor writes, because 2 of 2 voters are needed');
     expect(one(single, addition({ learner: false }), 'voter-untried')).toMatchObject({ verdict: 'refused' });
   });
 
@@ -67,10 +67,10 @@ describe('an addition', () => {
     const voter = addition({ learner: false, forced: true });
     expect(one(sightOf(THREE), voter, 'voter-untried')).toMatchObject({
       verdict: 'warned',
-      message: 'until m9 runs, 3 of 4 voters are needed, so none of the others may fail',
+      message: 'until m9 is running, 3 of 4 voters are needed, so none of the other voters may fail',
     });
     const five = sightOf([1n, 2n, 3n, 4n, 5n].map((id) => seen(id)));
-    expect(one(five, voter, 'voter-untried').message).toContain('4 of 6 voters are needed, so 1 of the others may fail');
+    expect(one(five, voter, 'voter-untried').message).toContain('4 of 6 voters are needed, so 1 of the other voters may fail');
   });
 
   test('is refused while another member is unstarted or a learner', () => {
@@ -93,7 +93,7 @@ describe('an addition', () => {
     });
   });
 
-  test('names no command in its hints that would be refused as well', () => {
+  test('suggests no command that would also be refused', () => {
     const joining = [...THREE, seen(4n, { learner: true, lag: 9_000n })];
     const hint = one(sightOf(joining), addition(), 'change-under-way').hint;
     expect(hint).toMatch(/^wait until it has caught up, or `etcd-warden member remove m4`: /);
@@ -104,7 +104,7 @@ describe('an addition', () => {
     expect(one(lost, addition(), 'member-down').hint).toMatch(/^start it\. etcd itself/);
   });
 
-  test('needs a free name and a free peer URL', () => {
+  test('requires an unused name and an unused peer URL', () => {
     const sight = sightOf(THREE);
     expect(one(sight, addition({ name: 'm2' }), 'name-taken')).toMatchObject({
       verdict: 'refused',
@@ -118,16 +118,16 @@ describe('an addition', () => {
     expect(gatesFor(sight, addition(taken)).map(({ rule }) => rule)).not.toContain('peer-url-busy');
     const url = 'http://10.0.0.9:2380';
     const busy = (clusterId: bigint | undefined): string => one(sight, addition({ busy: [{ url, clusterId }] }), 'peer-url-busy').message;
-    expect(busy(undefined)).toBe('at http://10.0.0.9:2380 a process accepts connections');
-    expect(busy(CLUSTER)).toContain('an etcd of this cluster runs');
-    expect(busy(0xbadn)).toContain('an etcd of another cluster runs (bad)');
+    expect(busy(undefined)).toBe('a process is accepting connections at http://10.0.0.9:2380');
+    expect(busy(CLUSTER)).toContain('an etcd process of this cluster');
+    expect(busy(0xbadn)).toContain('an etcd process of a different cluster (bad)');
     expect(one(sight, addition({ peerUrls: ['https://10.0.0.9:2380'] }), 'peer-url-scheme')).toMatchObject({
       verdict: 'warned',
       message: 'https://10.0.0.9:2380 uses https, but the other members use http',
     });
   });
 
-  test('is refused when a member on another machine advertises a loopback address', () => {
+  test('is refused when a member on another host advertises a loopback address', () => {
     const local = seen(0x8e9e05c52164694dn, { name: 'default', peerUrls: ['http://localhost:2380'] });
     expect(one(sightOf([local]), addition(), 'peer-url-local')).toMatchObject({
       verdict: 'refused',
@@ -148,11 +148,11 @@ describe('an addition', () => {
     expect(one(theirs, addition(), 'managed')).toMatchObject({ verdict: 'warned', message: expect.stringContaining('node-a-0123abcd') });
   });
 
-  test('is refused while CORRUPT is armed, because the new member could copy wrong data', () => {
+  test('is refused while the CORRUPT alarm is active, because the new member could copy corrupt data', () => {
     const alarms = [{ type: 'CORRUPT', memberId: 2n }] as const;
     expect(one(sightOf(THREE, { alarms }), addition(), 'corrupt-alarm')).toMatchObject({
       verdict: 'refused',
-      message: 'CORRUPT is armed for m2, so it is unclear whose data is right',
+      message: 'the CORRUPT alarm is active for m2, so it is unclear which members have the correct data',
     });
     const unnamedAlarm = sightOf(THREE, {
       alarms: [
@@ -164,7 +164,7 @@ describe('an addition', () => {
     expect(one(sightOf(THREE, { alarms: [{ type: 'NOSPACE', memberId: 1n }] }), addition(), 'corrupt-alarm').verdict).toBe('passed');
   });
 
-  test('warns about bugs with promoted learners, or refuses them (etcd #19557, #20340, #11640)', () => {
+  test('warns or is refused on versions with learner promotion bugs (etcd #19557, #20340, #11640)', () => {
     const of = (version: string, count: number): ClusterView => sightOf([1n, 2n, 3n].slice(0, count).map((id) => seen(id, { version })));
     expect(one(of('3.5.10', 1), addition(), 'version-hazard')).toMatchObject({
       verdict: 'warned',
@@ -177,25 +177,25 @@ describe('an addition', () => {
     const voter = addition({ learner: false });
     expect(one(of('3.6.1', 3), voter, 'version-hazard')).toMatchObject({
       verdict: 'warned',
-      message: expect.stringMatching(/^added as a voter at once: .*#20340/),
+      message: expect.stringMatching(/^added directly as a voter: .*#20340/),
     });
   });
 });
 
-describe('a removal', () => {
-  test('of a healthy follower passes', () => {
+describe('removing a member', () => {
+  test('passes for a healthy follower', () => {
     expect(verdicts(sightOf(THREE), removal(THREE[2]!))).toEqual(['even-voters warned']);
-    expect(one(sightOf(THREE), removal(THREE[2]!), 'quorum-after').message).toBe('afterwards 2 of 2 voters answer, 2 are needed');
+    expect(one(sightOf(THREE), removal(THREE[2]!), 'quorum-after').message).toBe('after the change, 2 of 2 voters respond, 2 are needed');
   });
 
-  test('of the leader moves the leadership first', () => {
+  test('transfers leadership first if the member is the leader', () => {
     expect(one(sightOf(THREE), removal(THREE[0]!), 'leader-leaves')).toMatchObject({
       verdict: 'warned',
-      message: 'm1 leads, and hands the leadership over first',
+      message: 'm1 is the leader, so leadership is transferred first',
     });
   });
 
-  test('of the member that is down passes, of another one does not', () => {
+  test('passes for the member that is down, and is refused for any other member', () => {
     const members = [seen(1n), seen(2n), seen(3n, { is: 'down' })];
     expect(verdicts(sightOf(members), removal(members[2]!))).toEqual(['even-voters warned']);
     expect(verdicts(sightOf(members), removal(members[1]!))).toEqual(['quorum-after refused', 'member-down refused', 'even-voters warned']);
@@ -204,20 +204,20 @@ describe('a removal', () => {
     );
   });
 
-  test('of one of two members that are down passes', () => {
+  test('passes for one of two members that are down', () => {
     const members = [seen(1n), seen(2n), seen(3n), seen(4n, { is: 'down' }), seen(5n, { is: 'deaf' })];
     expect(verdicts(sightOf(members), removal(members[3]!))).toEqual(['member-down warned', 'even-voters warned']);
     const three = [...members, seen(6n, { is: 'down' }), seen(7n)];
     expect(one(sightOf(three), removal(three[3]!), 'member-down').message).toMatch(/^other voters are down too: m5: .*; m6: /);
   });
 
-  test('of a dead member passes although an addition is under way', () => {
+  test('passes for a dead member although an addition is in progress', () => {
     const members = [seen(1n), seen(2n), seen(3n, { is: 'down' }), seen(4n, { learner: true, is: 'unstarted' })];
     expect(verdicts(sightOf(members), removal(members[2]!))).toEqual(['change-under-way warned', 'even-voters warned']);
     expect(verdicts(sightOf(members), removal(members[1]!))).toContain('change-under-way refused');
   });
 
-  test('of the only voter, or the only one that answers, is refused', () => {
+  test('is refused for the only voter, or the only voter that responds', () => {
     const single = sightOf([seen(1n)]);
     expect(one(single, removal(single.members[0]!), 'last-voter')).toMatchObject({
       message: 'm1 is the only voter: the cluster cannot work without it',
@@ -226,12 +226,12 @@ describe('a removal', () => {
     expect(verdicts(single, removal(single.members[0]!))).not.toContain('even-voters warned');
     const last = [seen(1n), seen(2n, { is: 'down' })];
     expect(one(sightOf(last), removal(last[0]!), 'last-voter')).toMatchObject({
-      message: 'm1 is the only voter that answers: the cluster cannot work without it',
+      message: 'm1 is the only voter that responds: the cluster cannot work without it',
       hint: 'start the other members first',
     });
   });
 
-  test('of the dead member of two is refused, because there is no quorum', () => {
+  test('is refused for the dead member of a two-member cluster, because there is no quorum', () => {
     const two = [seen(1n, { is: 'deaf' }), seen(2n, { is: 'down' })];
     expect(verdicts(sightOf(two), removal(two[1]!))).toContain('no-quorum refused');
     expect(one(sightOf(two), removal(two[1]!), 'member-down').verdict).toBe('passed');
@@ -239,13 +239,13 @@ describe('a removal', () => {
     for (const member of three) {
       expect(verdicts(sightOf(three), removal(member))).not.toContain('last-voter refused');
       expect(one(sightOf(three), removal(member), 'quorum-after')).toMatchObject({
-        message: 'afterwards 0 of 2 voters answer, 2 are needed',
-        hint: 'bring the members back that are down',
+        message: 'after the change, 0 of 2 voters respond, 2 are needed',
+        hint: 'bring back the members that are down',
       });
     }
   });
 
-  test('of a learner or an unstarted member passes', () => {
+  test('passes for a learner or an unstarted member', () => {
     const members = [seen(1n), seen(2n, { learner: true }), seen(3n, { learner: true, is: 'unstarted' })];
     expect(verdicts(sightOf(members.slice(0, 2)), removal(members[1]!))).toEqual([]);
     expect(verdicts(sightOf([...THREE, members[2]!]), removal(members[2]!))).toEqual([]);
@@ -255,7 +255,7 @@ describe('a removal', () => {
     ]);
   });
 
-  test('of the corrupt member passes with a warning, of another one does not', () => {
+  test('passes with a warning for the corrupt member, and is refused for any other member', () => {
     const alarms = [{ type: 'CORRUPT', memberId: 3n }] as const;
     expect(one(sightOf(THREE, { alarms }), removal(THREE[2]!), 'corrupt-alarm').verdict).toBe('warned');
     expect(one(sightOf(THREE, { alarms }), removal(THREE[1]!), 'corrupt-alarm').verdict).toBe('refused');
@@ -269,36 +269,38 @@ describe('a removal', () => {
     });
   });
 
-  test('that leaves an odd number of voters passes without a warning', () => {
+  test('passes without a warning if an odd number of voters remains', () => {
     const four = [...THREE, seen(4n)];
     expect(verdicts(sightOf(four), removal(four[3]!))).toEqual([]);
   });
 });
 
-describe('a promotion', () => {
+describe('promoting a member', () => {
   const learner = (part = {}): Member => seen(3n, { learner: true, ...part });
   const withLearner = (member: Member): ClusterView => sightOf([seen(1n), seen(2n), member]);
 
-  test('of a learner that has caught up passes', () => {
+  test('passes for a learner that has caught up', () => {
     expect(verdicts(withLearner(learner()), promotion(learner()))).toEqual([]);
-    expect(one(withLearner(learner()), promotion(learner()), 'quorum-after').message).toBe('afterwards 3 of 3 voters answer, 2 are needed');
+    expect(one(withLearner(learner()), promotion(learner()), 'quorum-after').message).toBe(
+      'after the change, 3 of 3 voters respond, 2 are needed',
+    );
   });
 
   test.each([
-    ['one that is far behind', { lag: 1_001n }, 'not-caught-up', 'm3 is 1001 raft entries behind'],
-    ['one that knows no leader', { leader: 0n }, 'not-caught-up', 'm3 knows no leader'],
-    ['one that does not answer', { is: 'down' }, 'not-started', 'm3 does not answer: m3 is down'],
-    ['one that was never started', { is: 'unstarted' }, 'not-started', '3 has never been started'],
-  ] as const)('of %s is refused', (_what, part, rule, message) => {
+    ['a learner that is far behind', { lag: 1_001n }, 'not-caught-up', 'm3 is 1001 raft entries behind'],
+    ['a learner that has no leader', { leader: 0n }, 'not-caught-up', 'm3 has no leader'],
+    ['a learner that does not respond', { is: 'down' }, 'not-started', 'm3 does not respond: m3 is down'],
+    ['a learner that was never started', { is: 'unstarted' }, 'not-started', '3 has never been started'],
+  ] as const)('is refused for %s', (_what, part, rule, message) => {
     const member = learner(part);
     expect(refusedBy(gatesFor(withLearner(member), promotion(member)))).toMatchObject([{ rule, message }]);
   });
 
-  test('of a voter is refused by one rule', () => {
+  test('is refused by exactly one rule if the member is a voter', () => {
     expect(verdicts(sightOf(THREE), promotion(THREE[1]!))).toEqual(['not-learner refused']);
   });
 
-  test('warns where etcd does not write it to the database (etcd #19557)', () => {
+  test('warns on versions that do not persist the promotion (etcd #19557)', () => {
     const member = learner({ version: '3.5.19' });
     expect(verdicts(sightOf([seen(1n, { version: '3.5.19' }), member]), promotion(member))).toEqual([
       'version-hazard warned',

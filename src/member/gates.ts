@@ -1,7 +1,7 @@
 /**
- * Checks a membership change against the rules. etcd's own check (strict reconfiguration) counts
- * members that are connected to the one that is asked. These rules count voters that just answered
- * a linearizable read, and allow one change at a time.
+ * Checks a membership change against the rules. etcd's own strict reconfiguration check counts the members that are
+ * connected to the member that receives the request. These rules count the voters that have just served a linearizable
+ * read, and allow one change at a time.
  */
 import { bugAffecting } from '../etcd-bugs.ts';
 import { hex } from '../etcd/ids.ts';
@@ -14,7 +14,7 @@ import { joiningFor } from './joining.ts';
 import { type Addition, type Change, gate, type MemberGate, refusedBy } from './rules.ts';
 import { healthyOf, majority, MAX_LAG, votersOf } from '../etcd/voters.ts';
 
-/** All rules for a change, in the order in which people should read them. */
+/** Evaluates all rules for a change, in display order. */
 export function gatesFor(view: ClusterView, change: Change): MemberGate[] {
   return [
     quorumGate(view),
@@ -29,7 +29,7 @@ export function gatesFor(view: ClusterView, change: Change): MemberGate[] {
   ];
 }
 
-/** Whether no rule refuses this change now. Hints name no other one. */
+/** Returns true if no rule currently refuses this change. Hints suggest only such changes. */
 export function isPossible(view: ClusterView, kind: 'remove' | 'promote', member: Member): boolean {
   return refusedBy(gatesFor(view, { kind, member })).length === 0;
 }
@@ -38,33 +38,33 @@ function addGates(view: ClusterView, change: Addition): MemberGate[] {
   const { name, peerUrls, busy } = change;
   const namesake = view.members.find((member) => member.name === name);
   const owners = view.members.filter((member) => member.peerUrls.some((url) => peerUrls.includes(url)));
-  // At the address of a member that member answers.
+  // A response from a member's own peer URL comes from that member.
   const strangers = busy.filter(({ url }) => !owners.some((owner) => owner.peerUrls.includes(url)));
   const schemes = new Set(view.members.flatMap((member) => member.peerUrls.map(schemeOf)));
   return [
     namesake === undefined
       ? gate('name-taken', 'passed', `no member is named ${name}`)
-      : gate('name-taken', 'refused', `${name} is a member already (${hex(namesake.id)}, ${namesake.peerUrls.join(', ')})`, {
+      : gate('name-taken', 'refused', `${name} is already a member (${hex(namesake.id)}, ${namesake.peerUrls.join(', ')})`, {
           member: name,
-          hint: 'choose another name; to bring this member back, use `etcd-warden member replace`',
+          hint: 'choose a different name; to bring this member back, use `etcd-warden member replace`',
         }),
     ...(owners.length === 0 ? [gate('peer-url-taken', 'passed', `no member has the peer URL ${peerUrls.join(', ')}`)] : []),
     ...owners.map((owner) =>
       gate('peer-url-taken', 'refused', `${labelOf(owner)} has the peer URL ${owner.peerUrls.join(', ')}`, {
         member: labelOf(owner),
-        hint: 'if that member is gone, remove it first; to bring it back, use `etcd-warden member replace`',
+        hint: 'if that member no longer exists, remove it first; to bring it back, use `etcd-warden member replace`',
       }),
     ),
-    ...(strangers.length === 0 && owners.length === 0 ? [gate('peer-url-busy', 'passed', 'nothing runs at the peer URL')] : []),
+    ...(strangers.length === 0 && owners.length === 0 ? [gate('peer-url-busy', 'passed', 'nothing listens at the peer URL')] : []),
     ...strangers.map(({ url, clusterId }) => {
       const what =
         clusterId === undefined
-          ? 'a process accepts connections'
+          ? 'a process is accepting connections'
           : clusterId === view.clusterId
-            ? 'an etcd of this cluster runs that is not in the member list'
-            : `an etcd of another cluster runs (${hex(clusterId)})`;
-      return gate('peer-url-busy', 'refused', `at ${url} ${what}`, {
-        hint: 'stop it and move its data directory away: with old data it can never join',
+            ? 'an etcd process of this cluster that is not in the member list is running'
+            : `an etcd process of a different cluster (${hex(clusterId)}) is running`;
+      return gate('peer-url-busy', 'refused', `${what} at ${url}`, {
+        hint: 'stop the process and move its data directory aside: it can never join with old data',
       });
     }),
     ...localGates(view, peerUrls),
@@ -78,37 +78,34 @@ function addGates(view: ClusterView, change: Addition): MemberGate[] {
   ];
 }
 
-/**
- * A new member finds the others by their peer URLs. From another machine, a loopback URL leads to
- * the new member itself.
- */
+/** A new member finds the other members by their peer URLs. On a different host, a loopback URL points to the new member itself. */
 function localGates({ members }: ClusterView, peerUrls: readonly string[]): MemberGate[] {
   const local = members.filter((member) => areLocal(member.peerUrls));
   if (local.length === 0) return [gate('peer-url-local', 'passed', 'no member has a loopback address as its peer URL')];
-  if (areLocal(peerUrls)) return [gate('peer-url-local', 'passed', 'all members are on this machine')];
+  if (areLocal(peerUrls)) return [gate('peer-url-local', 'passed', 'all members are on this host')];
   return local.map((member) => {
     const label = labelOf(member);
     const urls = member.peerUrls.join(', ');
     const wanted = member.peerUrls[0]?.replace(/^(\w+:\/\/).*(:\d+)$/, '$1HOST$2');
-    return gate('peer-url-local', 'refused', `${label} has the peer URL ${urls}, which a new member on another machine cannot reach`, {
+    return gate('peer-url-local', 'refused', `${label} has the peer URL ${urls}, which a new member on another host cannot reach`, {
       member: label,
-      hint: `\`${command('etcdctl', 'member', 'update', hex(member.id), `--peer-urls=${wanted}`)}\`, with the address of ${label} for HOST; its etcd must listen there too (--listen-peer-urls)`,
+      hint: `\`${command('etcdctl', 'member', 'update', hex(member.id), `--peer-urls=${wanted}`)}\`, where HOST is the address of ${label}; its etcd must also listen on that address (--listen-peer-urls)`,
     });
   });
 }
 
-/** RKE2 and k3s name a member after its host and eight hex digits. */
+/** RKE2 and k3s name a member after its host, followed by eight hex digits. */
 function managedGates({ members }: ClusterView): MemberGate[] {
   const named = members.filter(({ started }) => started);
   if (named.length === 0 || !named.every(({ name }) => /-[0-9a-f]{8}$/.test(name))) return [];
   const message = `the member names look like those of RKE2 or k3s (${named[0]!.name}), which add and remove members themselves`;
-  return [gate('managed', 'warned', message, { hint: 'on RKE2 and k3s, join a server node instead: it adds its member' })];
+  return [gate('managed', 'warned', message, { hint: 'on RKE2 and k3s, join a server node instead, which adds its own member' })];
 }
 
 function joiningGates(view: ClusterView, { name, learner, forced }: Addition): MemberGate[] {
   const joining = joiningFor(view.members);
   if (learner) {
-    const safe = gate('voter-untried', 'passed', `${name} does not vote before it has caught up`);
+    const safe = gate('voter-untried', 'passed', `${name} does not vote until it has caught up`);
     if (joining.as === 'voter')
       return [safe, gate('version-hazard', 'refused', joining.why, { hint: 'upgrade first, or add the member as a voter with --voter' })];
     return joining.warning === undefined ? [safe] : [safe, gate('version-hazard', 'warned', joining.warning)];
@@ -119,11 +116,11 @@ function joiningGates(view: ClusterView, { name, learner, forced }: Addition): M
   const consequence =
     spare < 0
       ? `the cluster accepts neither reads nor writes, because ${needed} of ${voters + 1} voters are needed`
-      : `${needed} of ${voters + 1} voters are needed, so ${spare === 0 ? 'none' : spare} of the others may fail`;
+      : `${needed} of ${voters + 1} voters are needed, so ${spare === 0 ? 'none' : spare} of the other voters may fail`;
   const verdict = spare >= 0 ? 'warned' : forced ? 'overridden' : 'refused';
   const hint = 'without --voter the member is added as a learner, which is safe, and promoted later';
-  const untried = gate('voter-untried', verdict, `until ${name} runs, ${consequence}`, forced ? { hint } : {});
-  return forced ? [untried] : [untried, gate('version-hazard', 'warned', `added as a voter at once: ${joining.why}`)];
+  const untried = gate('voter-untried', verdict, `until ${name} is running, ${consequence}`, forced ? { hint } : {});
+  return forced ? [untried] : [untried, gate('version-hazard', 'warned', `added directly as a voter: ${joining.why}`)];
 }
 
 function removeGates(view: ClusterView, member: Member): MemberGate[] {
@@ -131,8 +128,8 @@ function removeGates(view: ClusterView, member: Member): MemberGate[] {
   const old = view.members.filter(({ status }) => status !== undefined && bugAffecting('upgrade', status.version) !== undefined);
   return [
     view.leader === member.id
-      ? gate('leader-leaves', 'warned', `${label} leads, and hands the leadership over first`, { member: label })
-      : gate('leader-leaves', 'passed', `${label} does not lead`, { member: label }),
+      ? gate('leader-leaves', 'warned', `${label} is the leader, so leadership is transferred first`, { member: label })
+      : gate('leader-leaves', 'passed', `${label} is not the leader`, { member: label }),
     ...(old.length === 0
       ? []
       : [gate('version-hazard', 'warned', `${old.map(labelOf).join(', ')}: ${bugAffecting('upgrade', old[0]!.status!.version)}`)]),
@@ -142,21 +139,23 @@ function removeGates(view: ClusterView, member: Member): MemberGate[] {
 function promoteGates(view: ClusterView, member: Member): MemberGate[] {
   const label = labelOf(member);
   const about = { member: label };
-  if (!member.learner) return [gate('not-learner', 'refused', `${label} is a voter already`, { ...about, hint: 'no promotion is needed' })];
+  if (!member.learner) return [gate('not-learner', 'refused', `${label} is already a voter`, { ...about, hint: 'no promotion is needed' })];
   if (!member.started || !member.reachable) {
-    const message = member.started ? `${label} does not answer: ${member.error?.message ?? ''}` : `${label} has never been started`;
-    return [gate('not-started', 'refused', message, { ...about, hint: 'start it first: a voter that does not run counts as a failure' })];
+    const message = member.started ? `${label} does not respond: ${member.error?.message ?? ''}` : `${label} has never been started`;
+    return [
+      gate('not-started', 'refused', message, { ...about, hint: 'start it first: a voter that is not running counts as a failed member' }),
+    ];
   }
   const lag = member.lag ?? 0n;
   const leaderless = member.status?.leader === 0n;
   const { as, why, warning } = joiningFor(view.members);
   const hazard = as === 'voter' ? why : warning;
   return [
-    gate('not-started', 'passed', `${label} runs`, about),
+    gate('not-started', 'passed', `${label} is running`, about),
     gate(
       'not-caught-up',
       lag <= MAX_LAG && !leaderless ? 'passed' : 'refused',
-      leaderless ? `${label} knows no leader` : `${label} is ${lag} raft entries behind`,
+      leaderless ? `${label} has no leader` : `${label} is ${lag} raft entries behind`,
       { ...about, hint: 'wait until it has caught up; `etcd-warden member list` shows its progress' },
     ),
     ...(hazard === undefined ? [] : [gate('version-hazard', 'warned', hazard)]),

@@ -12,10 +12,10 @@ const PATIENCE_MS = 10_000;
 const POLL_MS = 200;
 
 /**
- * Moves the leadership away from a member before its removal. Otherwise the cluster accepts no
- * writes until the next election.
- * @returns the cluster afterwards; unchanged when the member does not lead
- * @throws WardenError `refused` when no other member takes over
+ * Transfers leadership away from a member before it is removed. Otherwise the cluster would accept no writes until the
+ * next election.
+ * @returns the cluster state afterwards; unchanged if the member is not the leader
+ * @throws WardenError `refused` if no other member takes over
  */
 export async function handOver(view: ClusterView, member: Member, options: ChangeOptions): Promise<ClusterView> {
   const { endpoint } = member;
@@ -23,21 +23,22 @@ export async function handOver(view: ClusterView, member: Member, options: Chang
   const { access, context, patienceMs = PATIENCE_MS } = options;
   const { signal } = context;
   const [from, heir] = [labelOf(member), successorIn(view, member)];
-  if (heir === undefined) throw refused(`${from} leads, and no other voter can take over`);
+  if (heir === undefined) throw refused(`${from} is the leader, and no other voter can take over`);
   const to = labelOf(heir);
-  context.progress({ step: 'move-leader', subject: to, message: `moving leadership from ${from} to ${to}` });
+  context.progress({ step: 'move-leader', subject: to, message: `transferring leadership from ${from} to ${to}` });
   const moved = await handOverLeadership({
     ask: () => withMember(access, endpoint, (client) => client.moveLeader(heir.id, signal)),
     look: () => lookAtCluster(access, { signal, reads: true }),
-    whyNot: ({ quorum, leader }) => (quorum && leader !== undefined && leader !== member.id ? undefined : 'no other member leads'),
+    whyNot: ({ quorum, leader }) =>
+      quorum && leader !== undefined && leader !== member.id ? undefined : 'no other member has become leader',
     patienceMs,
     pollMs: POLL_MS,
     signal,
   });
   if ('view' in moved) return moved.view;
-  throw refused(`${from} still leads, although it should hand over to ${to}: ${moved.reason}`);
+  throw refused(`${from} is still the leader after the leadership transfer to ${to}: ${moved.reason}`);
 }
 
 function refused(message: string): WardenError {
-  return new WardenError('refused', message, { hint: 'no member was removed; check for an overloaded or separated member' });
+  return new WardenError('refused', message, { hint: 'no member was removed; check for an overloaded or partitioned member' });
 }

@@ -3,7 +3,7 @@ import { seen, sightOf } from '../../test/support/membership.ts';
 import { successorIn } from '../etcd/voters.ts';
 import { joinedState, startText, startWith } from './join.ts';
 
-test('the settings for a new member name all members', () => {
+test('the settings for a new member list all members', () => {
   const members = [seen(2n), seen(10n), seen(1n), seen(9n, { is: 'unstarted', peerUrls: ['https://[::1]:2380', 'https://b:2380'] })];
   expect(startWith('m9', 9n, members)).toEqual({
     name: 'm9',
@@ -28,22 +28,22 @@ test('the settings for a new member name all members', () => {
 test.each([
   [undefined, false, 'does not show m3 yet'],
   [seen(3n, { is: 'unstarted' }), false, 'm3 has not been started yet'],
-  [seen(3n, { is: 'down' }), false, 'm3 was started, but does not answer: m3 is down'],
+  [seen(3n, { is: 'down' }), false, 'm3 was started, but does not respond: m3 is down'],
   [
     { ...seen(3n, { is: 'down' }), error: { code: 'unreachable', message: 'not from here', hint: 'name it' } as const },
     false,
-    'm3 was started, but does not answer: not from here (name it)',
+    'm3 was started, but does not respond: not from here (name it)',
   ],
-  [seen(3n, { learner: true, leader: 0n }), false, 'm3 runs, but knows no leader yet'],
+  [seen(3n, { learner: true, leader: 0n }), false, 'm3 is running, but has no leader yet'],
   [seen(3n, { learner: true, lag: 1_001n }), false, 'm3 is catching up, 1001 raft entries behind'],
-  [seen(3n, { is: 'deaf' }), false, 'm3 runs, but answers no linearizable read: m3 is deaf'],
-  [seen(3n, { learner: true, lag: 1_000n }), true, 'm3 runs and has caught up'],
-  [seen(3n), true, 'm3 runs and has caught up'],
-])('the progress of a new member: %#', (member, done, message) => {
+  [seen(3n, { is: 'deaf' }), false, 'm3 is running, but does not serve linearizable reads: m3 is deaf'],
+  [seen(3n, { learner: true, lag: 1_000n }), true, 'm3 is running and has caught up'],
+  [seen(3n), true, 'm3 is running and has caught up'],
+])('reports the progress of a new member: %#', (member, done, message) => {
   expect(joinedState('m3', member)).toEqual({ done, message: expect.stringContaining(message) });
 });
 
-test('the leadership goes to the voter that lags least', () => {
+test('leadership is transferred to the voter with the least lag', () => {
   const members = [seen(1n), seen(2n, { lag: 5n }), seen(3n, { lag: 2n }), seen(4n, { is: 'deaf' }), seen(5n, { learner: true })];
   expect(successorIn(sightOf(members), members[0]!)?.name).toBe('m3');
   expect(successorIn(sightOf(members.slice(0, 1)), members[0]!)).toBeUndefined();

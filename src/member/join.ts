@@ -1,4 +1,4 @@
-/** The settings for a new member, and the wait until it has caught up. */
+/** Builds the settings for a new member, and waits until it has caught up. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../errors.ts';
 import { interruption } from '../etcd/call-errors.ts';
@@ -11,10 +11,10 @@ import { assignment, quote } from '../quote.ts';
 import type { ChangeOptions } from './change.ts';
 import { MAX_LAG } from '../etcd/voters.ts';
 
-/** All other settings are as on the other members. */
+/** All other settings are the same as on the other members. */
 export interface StartWith {
   readonly name: string;
-  /** `name=url` of all members, separated by commas. */
+  /** The comma-separated `name=url` pairs of all members. */
   readonly initialCluster: string;
   readonly peerUrls: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
@@ -43,10 +43,10 @@ export function startWith(name: string, memberId: bigint, members: readonly List
   };
 }
 
-/** Lines to copy: do not wrap them. */
+/** The lines are meant to be copied, so do not wrap them. */
 export function startText({ name, environment, flags }: StartWith): string {
   return [
-    `start the etcd of ${name} with an empty data directory and these settings; all others are those of the other members:`,
+    `start etcd on ${name} with an empty data directory and these settings; all other settings are the same as on the other members:`,
     '',
     ...Object.entries(environment).map(([key, value]) => assignment(key, value)),
     '',
@@ -59,7 +59,7 @@ export function startText({ name, environment, flags }: StartWith): string {
 const POLL_MS = 1_000;
 
 /**
- * Waits until the member runs and has applied nearly everything.
+ * Waits until the member is running and has applied nearly all entries.
  * @param name the future name of the member
  * @throws WardenError `timeout`, `interrupted`, `member-missing`
  */
@@ -75,12 +75,12 @@ export async function untilCaughtUp(
     if (signal.aborted) throw stopped(signal, name);
     const view = await lookAtCluster(access, { signal, reads: true }).catch(asError);
     let state: Joined;
-    if (view instanceof Error) state = { done: false, message: `the members do not answer: ${view.message}` };
+    if (view instanceof Error) state = { done: false, message: `the members do not respond: ${view.message}` };
     else {
       const member = view.members.find((one) => one.id === id);
-      // 3.4 sends the list from the memory of one member, which may be a moment behind.
+      // etcd 3.4 serves the list from one member's memory, which may be slightly stale.
       missing = member === undefined && view.listed === 'quorum' ? missing + 1 : 0;
-      if (missing > 3) throw new WardenError('member-missing', `${name} (${hex(id)}) was removed from the member list meanwhile`);
+      if (missing > 3) throw new WardenError('member-missing', `${name} (${hex(id)}) was removed from the member list in the meantime`);
       state = joinedState(name, member);
       if (state.done) {
         progress({ step: 'join', subject: name, message: state.message, finished: true });
@@ -109,19 +109,19 @@ export function joinedState(name: string, member: Member | undefined): Joined {
   if (!member.started) return waiting(`${name} has not been started yet`);
   if (!member.reachable)
     return waiting(
-      `${name} was started, but does not answer: ${error?.message ?? ''}${error?.hint === undefined ? '' : ` (${error.hint})`}`,
+      `${name} was started, but does not respond: ${error?.message ?? ''}${error?.hint === undefined ? '' : ` (${error.hint})`}`,
     );
-  if (member.status?.leader === 0n) return waiting(`${name} runs, but knows no leader yet`);
+  if (member.status?.leader === 0n) return waiting(`${name} is running, but has no leader yet`);
   if (lag > MAX_LAG) return waiting(`${name} is catching up, ${lag} raft entries behind`);
   if (!member.learner && member.readMs === undefined)
-    return waiting(`${name} runs, but answers no linearizable read: ${error?.message ?? ''}`);
-  return { done: true, message: `${name} runs and has caught up` };
+    return waiting(`${name} is running, but does not serve linearizable reads: ${error?.message ?? ''}`);
+  return { done: true, message: `${name} is running and has caught up` };
 }
 
 function stopped(signal: AbortSignal, name: string): WardenError {
   const reason = interruption(signal, `waiting for ${name}`);
   if (reason.code !== 'interrupted') return reason;
-  return new WardenError('interrupted', `stopped while waiting for ${name}, which is in the member list`, {
+  return new WardenError('interrupted', `interrupted while waiting for ${name}, which is already in the member list`, {
     hint: 'run the same command again to continue, or undo the addition with `etcd-warden member remove`',
     cause: signal.reason,
   });

@@ -1,7 +1,4 @@
-/**
- * Whether a new member joins as a learner, which does not vote before it has caught up, or at once
- * as a voter.
- */
+/** Whether a new member joins as a learner, which does not vote until it has caught up, or directly as a voter. */
 import { bugsOf, bugText } from '../etcd-bugs.ts';
 import type { Member } from '../etcd/types.ts';
 import { votersOf } from '../etcd/voters.ts';
@@ -12,7 +9,7 @@ export interface Joining {
   readonly warning: string | undefined;
 }
 
-/** @param members the present ones, without the new member */
+/** @param members the current members, without the new member */
 export function joiningFor(members: readonly Member[]): Joining {
   const voters = votersOf({ members }).length;
   const versions = members.flatMap(({ status }) => status?.version ?? []);
@@ -24,14 +21,14 @@ export function joiningFor(members: readonly Member[]): Joining {
     }),
   );
   const [bug] = harmful;
-  if (bug === undefined) return { as: 'learner', why: 'a learner does not vote before it has caught up', warning: undefined };
+  if (bug === undefined) return { as: 'learner', why: 'a learner does not vote until it has caught up', warning: undefined };
   if (voters > 1) return { as: 'voter', why: bug.text, warning: undefined };
-  // A second voter is half of the cluster, which accepts no writes until that voter runs.
+  // A second voter is half of the cluster, which accepts no writes until that voter is running.
   return bug.verdict === 'avoid'
     ? {
         as: 'learner',
-        why: 'a second voter would stop the cluster until it runs',
-        warning: `${bug.text}; upgrade to the newest patch release before any other upgrade`,
+        why: 'a second voter would block the cluster until it is running',
+        warning: `${bug.text}; upgrade to the latest patch release before any other upgrade`,
       }
-    : { as: 'voter', why: bug.text, warning: 'the cluster accepts no writes from the addition until the new member runs' };
+    : { as: 'voter', why: bug.text, warning: 'once the new member is added, the cluster accepts no writes until that member is running' };
 }

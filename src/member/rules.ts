@@ -9,7 +9,7 @@ export interface Addition {
   readonly learner: boolean;
   /** --voter was given. */
   readonly forced: boolean;
-  /** Peer URLs where something answers, with its cluster if the answer tells. */
+  /** Peer URLs where a process responds, with its cluster ID if the response includes one. */
   readonly busy: readonly { readonly url: string; readonly clusterId: bigint | undefined }[];
 }
 
@@ -48,7 +48,7 @@ export type MemberRule = (typeof MEMBER_RULES)[number];
 
 export interface MemberGate {
   readonly rule: MemberRule;
-  /** Name or hex id; undefined = the rule is about the whole cluster. */
+  /** A name or hex ID. Undefined if the rule applies to the whole cluster. */
   readonly member: string | undefined;
   /** `warned`: the change is made anyway. `overridden`: an option allows what would be refused. */
   readonly verdict: 'passed' | 'refused' | 'overridden' | 'warned';
@@ -65,7 +65,8 @@ export function gate(
   const made = { rule, member, verdict, message };
   if (hint === undefined || verdict === 'passed') return made;
   if (typeof hint === 'string') return { ...made, hint };
-  // It asks whether the commands that it names would be refused too. So all rules are checked before.
+  // The hint is computed lazily, because it checks whether the commands that it suggests would also be refused, which
+  // evaluates all rules.
   return Object.defineProperty(made, 'hint', { enumerable: true, get: hint });
 }
 

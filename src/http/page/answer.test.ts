@@ -34,7 +34,7 @@ test.each(['gzip', 'br, gzip;q=0.5', 'x-gzip'])('a client that accepts %s gets t
   expect(gunzipSync(body).toString()).toBe(String((await get()).body));
 });
 
-test.each(['', 'br', 'gzip;q=0', 'gzip; q=0.0, br'])('a client that accepts "%s" gets it plain', async (encoding) => {
+test.each(['', 'br', 'gzip;q=0', 'gzip; q=0.0, br'])('a client that accepts "%s" gets the page uncompressed', async (encoding) => {
   const { headers, body } = await routes().get({ 'accept-encoding': encoding });
   expect(headers).not.toHaveProperty('Content-Encoding');
   expect(String(body)).toMatch(/^<!doctype html>/);
@@ -49,7 +49,7 @@ test('the page may load nothing, and runs only its own script', async () => {
   expect(headers!['Referrer-Policy']).toBe('no-referrer');
 });
 
-test('the page refuses a foreign Host header, as the API does', async () => {
+test('the page rejects a foreign Host header, as the API does', async () => {
   const { get } = routes({ hosts: ['warden.example.org'] });
   const foreign = { host: 'evil.example.org' };
   expect(await get(foreign)).toMatchObject({ status: 421, body: expect.stringContaining('api.hosts') as string });
@@ -57,17 +57,17 @@ test('the page refuses a foreign Host header, as the API does', async () => {
   for (const path of ['/healthz', '/readyz', '/metrics']) expect((await get(foreign, path)).status).toBe(200);
 });
 
-test('another machine can open the page by the address of this one', async () => {
+test('another host can open the page by IP address', async () => {
   const { get } = routes({ details: false });
   for (const host of ['10.0.0.7:9378', '[fd00::7]:9378']) expect((await get({ host })).status).toBe(200);
 });
 
-test('without permission for details, the page has no names of members', async () => {
+test('with details disabled, the page has no member names', async () => {
   expect(String((await routes().get()).body)).toContain('payments-a');
   expect(String((await routes({ details: false }).get()).body)).not.toContain('payments-a');
 });
 
-test('without permission for details, /readyz has codes and fixed sentences', async () => {
+test('with details disabled, /readyz has only codes and fixed messages', async () => {
   const body = async (details: boolean): Promise<ReadyReport> =>
     JSON.parse(String((await routes({ report: TROUBLE, details }).get({}, '/readyz')).body)) as ReadyReport;
   expect(await body(true)).toEqual(TROUBLE);
@@ -79,7 +79,7 @@ test('without permission for details, /readyz has codes and fixed sentences', as
 
 test.each([true, false])('/readyz keeps its status code for every Host header (details: %s)', async (details) => {
   const { get } = routes({ report: TROUBLE, details });
-  // The kubelet sends the address of the pod.
+  // The kubelet sends the pod IP.
   for (const host of ['10.244.1.7:9378', '[fd00::7]:9378']) {
     const { status, body } = await get({ host }, '/readyz');
     expect(status).toBe(503);

@@ -1,4 +1,4 @@
-/** Answers `GET /` with the status page. */
+/** Serves the status page at `GET /`. */
 import { createHash } from 'node:crypto';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
@@ -9,13 +9,13 @@ import { renderPage } from './page.ts';
 import { SCRIPT } from './script.ts';
 import { STYLES } from './styles.ts';
 
-/** A page in both forms. */
+/** The page, both uncompressed and gzipped. */
 export interface RenderedPage {
   readonly plain: Buffer;
   readonly zipped: Buffer;
 }
 
-/** Higher levels take twice as long for a page that is hardly smaller. */
+/** Higher levels take twice as long and barely reduce the size. */
 const LEVEL = 4;
 
 export async function render(model: PageModel): Promise<RenderedPage> {
@@ -37,7 +37,7 @@ function acceptsGzip(header: string | string[] = ''): boolean {
   return /(?:^|[,\s])(?:x-)?gzip\s*(?:$|,|;(?!\s*q=0(?:\.0*)?\s*(?:$|,)))/i.test(String(header));
 }
 
-/** The page can load nothing, send nothing and be framed by nothing. Its script may ask this address again. */
+/** The page cannot load resources, send data or be framed. Its script may only fetch from the same origin. */
 const SAFETY: Readonly<Record<string, string>> = {
   'Content-Security-Policy': [
     "default-src 'none'",

@@ -1,4 +1,4 @@
-/** One cluster: a row that tells its state, and the details below it. */
+/** Renders one cluster: a summary row with its state, and the details below it. */
 import { formatBytes } from '../../config/units.ts';
 import type { Verdict } from '../../doctor/types.ts';
 import { memberSection, quotaSection } from './etcd.ts';
@@ -13,7 +13,7 @@ import { count, percent, sentence } from './words.ts';
 
 export interface Place {
   readonly nowMs: number;
-  /** Unique on the page, and the same after a refresh. */
+  /** The ID is unique on the page and stable across refreshes. */
   readonly id: string;
   readonly open: boolean;
 }
@@ -42,7 +42,7 @@ export function clusterDetails(cluster: PageCluster, { nowMs, id, open }: Place)
           configured &&
           html`<section>
             <h4>etcd</h4>
-            <p>No member has answered yet.</p>
+            <p>No member has responded yet.</p>
           </section>`
         }
       </div>
@@ -51,13 +51,13 @@ export function clusterDetails(cluster: PageCluster, { nowMs, id, open }: Place)
   </details>`;
 }
 
-/** Shown while the details are closed too. */
+/** These facts are also shown while the details are collapsed. */
 function keyFacts({ backups, etcd, listing }: PageCluster, nowMs: number): Html {
   const { newestMs, oldestMs } = backups;
   const share = etcd?.quota?.bytes === undefined ? undefined : etcd.quota.usedBytes / etcd.quota.bytes;
   return html`<ul class="key">
-    <li>${newestMs === undefined ? (listing === true ? 'looking for backups' : 'no backup') : html`backup ${ago(newestMs, nowMs)}`}</li>
-    ${oldestMs !== undefined && html`<li>reaches back ${formatSpan(nowMs - oldestMs)}</li>`}${share !== undefined && html`<li>${percent(share)} of quota</li>`}
+    <li>${newestMs === undefined ? (listing === true ? 'listing backups' : 'no backup') : html`backup ${ago(newestMs, nowMs)}`}</li>
+    ${oldestMs !== undefined && html`<li>history: ${formatSpan(nowMs - oldestMs)}</li>`}${share !== undefined && html`<li>${percent(share)} of quota</li>`}
   </ul>`;
 }
 
@@ -89,16 +89,16 @@ function backupSection(cluster: PageCluster, id: string, nowMs: number): Html {
     <h4>Backups</h4>
     <dl class="facts">
       ${fact('Newest', at(newestMs, nowMs) ?? 'none', newestMs === undefined ? undefined : exactly(newestMs), exposed ? 'bad' : undefined)}
-      ${oldestMs !== undefined && fact('Reaches back', formatSpan(nowMs - oldestMs), exactly(oldestMs))}
-      ${anyMoment !== undefined && fact('Any moment', html`since ${exactly(anyMoment.sinceMs)}`, html`can be restored, until ${ago(anyMoment.untilMs, nowMs)}`)}
+      ${oldestMs !== undefined && fact('Backup history', formatSpan(nowMs - oldestMs), exactly(oldestMs))}
+      ${anyMoment !== undefined && fact('Point-in-time recovery', html`from ${exactly(anyMoment.sinceMs)}`, html`until ${ago(anyMoment.untilMs, nowMs)}`)}
       ${nextMs !== undefined && fact('Next', at(nextMs, nowMs), maxAgeMs === undefined ? undefined : `too old after ${formatSpan(maxAgeMs)}`)}
       ${cluster.watched && maxAgeMs !== undefined && fact('Too old after', formatSpan(maxAgeMs))}
       ${fact('Confirmed by a member', at(provedMs, nowMs) ?? never, provedMs === undefined ? undefined : exactly(provedMs))}
-      ${cluster.watched && fact('Read again', at(verifiedMs, nowMs) ?? never, verifiedMs === undefined ? undefined : exactly(verifiedMs))}
-      ${fact('Test restore', at(drilledMs, nowMs) ?? never, drilledMs === undefined ? undefined : exactly(drilledMs))}
+      ${cluster.watched && fact('Verified', at(verifiedMs, nowMs) ?? never, verifiedMs === undefined ? undefined : exactly(verifiedMs))}
+      ${fact('Restore drill', at(drilledMs, nowMs) ?? never, drilledMs === undefined ? undefined : exactly(drilledMs))}
       ${fact('Kept', count(complete, 'backup'), faulty.length === 0 ? 'all complete' : `and ${faulty.join(', ')}`, damaged > 0 ? 'warn' : undefined)}
     </dl>
-    ${needs.length > 0 && html`<p class="note">Keys of the API server: ${needs.join('; ')}.</p>`} ${timeline(days, `${id}.days`)}
+    ${needs.length > 0 && html`<p class="note">API server encryption keys: ${needs.join('; ')}.</p>`} ${timeline(days, `${id}.days`)}
   </section>`;
 }
 
@@ -112,7 +112,7 @@ function at(ms: number | undefined, nowMs: number): Html | undefined {
 
 function storeTable(stores: readonly PageStore[], nowMs: number): Html {
   const rows = stores.map(({ name: store, backups, bytes, newestMs, missing, error }) => {
-    const problem = error === undefined ? missing > 0 && `lacks ${count(missing, 'backup')}` : error === '' ? 'cannot be read' : error;
+    const problem = error === undefined ? missing > 0 && `missing ${count(missing, 'backup')}` : error === '' ? 'cannot be read' : error;
     return html`<tr>
       <th scope="row">${name(store)}${problem && html`<small class="problem">${problem}</small>`}</th>
       <td>${backups}</td>
@@ -145,7 +145,7 @@ function jobItem({ verb, sinceMs, message, share }: PageJob, id: string, nowMs: 
   return html`<li>
     <p id="${id}">
       <strong>${sentence(verb)}</strong
-      >${message !== undefined && html` ${message}`}${done !== undefined && html` <b>${done} %</b>`}${sinceMs !== undefined && html` <small>began ${ago(sinceMs, nowMs)}</small>`}
+      >${message !== undefined && html` ${message}`}${done !== undefined && html` <b>${done} %</b>`}${sinceMs !== undefined && html` <small>started ${ago(sinceMs, nowMs)}</small>`}
     </p>
     <progress aria-labelledby="${id}" max="100" ${done !== undefined && html` value="${done}"`}></progress>
   </li>`;
@@ -153,9 +153,9 @@ function jobItem({ verb, sinceMs, message, share }: PageJob, id: string, nowMs: 
 
 function footnote({ role, examinedMs, configured }: PageCluster, nowMs: number): Html | undefined {
   const parts = [
-    role === 'standby' && html`Another etcd-warden takes the backups; this one is on standby.`,
-    !configured && html`Known from the stores only: this daemon takes no backups of it.`,
-    examinedMs !== undefined && html`Last examined ${ago(examinedMs, nowMs)}.`,
+    role === 'standby' && html`Another daemon is active and takes the backups; this daemon is on standby.`,
+    !configured && html`Known only from the stores: this daemon does not back up this cluster.`,
+    examinedMs !== undefined && html`Last doctor run: ${ago(examinedMs, nowMs)}.`,
   ].filter((part) => part !== false);
   return parts.length === 0 ? undefined : html`<p class="note">${parts.map((part) => html`${part} `)}</p>`;
 }

@@ -1,4 +1,4 @@
-/** Members of a cluster, and their size against the quota. */
+/** Renders the members of a cluster, and their database size against the quota. */
 import { formatBytes } from '../../config/units.ts';
 import { html, name, type Html } from './html.ts';
 import type { PageEtcd, PageMember } from './model.ts';
@@ -10,7 +10,7 @@ export function memberSection({ quorum, members, leaderChanges }: PageEtcd): Htm
   const isNamed = members.some((member) => member.name !== '');
   const facts = [
     (!isNamed || answering < members.length) &&
-      `${answering} of ${count(members.length, 'member')} ${answering === 1 ? 'answers' : 'answer'}`,
+      `${answering} of ${count(members.length, 'member')} ${answering === 1 ? 'responds' : 'respond'}`,
     quorum === false && 'there is no quorum',
     leaderChanges > 0 && `the leader changed ${leaderChanges === 1 ? 'once' : `${leaderChanges} times`} in the last day`,
   ].filter((fact) => fact !== false);
@@ -52,14 +52,14 @@ export function quotaSection({ usedBytes, bytes, reachedMs }: NonNullable<PageEt
   if (bytes === undefined)
     return html`<section>
       <h4>Database size</h4>
-      <p>${formatBytes(usedBytes)}. The quota is not known.</p>
+      <p>${formatBytes(usedBytes)}. The quota is unknown.</p>
     </section>`;
   const share = usedBytes / bytes;
   const verdict = share >= 0.95 ? 'bad' : share >= 0.8 ? 'warn' : 'ok';
   const filled = Math.min(100, Math.round(share * 1000) / 10);
   const forecast =
     reachedMs !== undefined &&
-    html`<p class="note">Full in ${formatSpan(reachedMs - nowMs)} at the present growth: ${exactly(reachedMs)}.</p>`;
+    html`<p class="note">Full in ${formatSpan(reachedMs - nowMs)} at the current growth rate: ${exactly(reachedMs)}.</p>`;
   return html`<section class="quota">
     <h4>Database size</h4>
     <p><strong>${percent(share)}</strong> of the quota used: ${formatBytes(usedBytes)} of ${formatBytes(bytes)}</p>

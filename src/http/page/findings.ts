@@ -5,7 +5,7 @@ import { icon, WORDS } from './icons.ts';
 import { stepList } from './steps.ts';
 import { sentence } from './words.ts';
 
-/** @param level of the heading */
+/** @param level the heading level */
 export function findingList(findings: readonly Finding[], level: 3 | 4): Html | undefined {
   if (findings.length === 0) return undefined;
   return html`<ul class="findings">
@@ -34,7 +34,7 @@ function findingItem({ code, subject, measured, evidence = [], remedy, steps = [
   </li>`;
 }
 
-/** Measured values begin in lower case and have no period, as messages of errors. A name such as `m1` keeps its case. */
+/** Like error messages, measured values start in lower case and have no period. A name such as `m1` keeps its case. */
 function sentenceOf(text: string): string {
   const begun = /^[a-z]+[ ,]/.test(text) ? sentence(text) : text;
   return /[.!?:`]$/.test(begun) ? begun : `${begun}.`;

@@ -1,4 +1,4 @@
-/** The answer to "is everything protected?", which stands first on the page. */
+/** The summary at the top of the page: is everything protected? */
 import type { Verdict } from '../../doctor/types.ts';
 import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
@@ -8,14 +8,14 @@ import { sentence } from './words.ts';
 export interface Glance {
   readonly verdict: Verdict;
   readonly headline: string;
-  /** What the headline leaves out. */
+  /** Details that the headline omits. */
   readonly more: string | undefined;
 }
 
 /** `unknown`: the daemon has not listed the stores yet. */
 export type Protection = 'protected' | 'exposed' | 'unknown';
 
-/** Problems of etcd itself do not count: they may be bad, but the backups are there. */
+/** Problems with etcd itself do not count: they may be serious, but the backups exist. */
 export function protectionOf({ backups, findings, verdict, listing }: PageCluster, nowMs: number): Protection {
   const isBroken = findings.some(({ code }) => code in BACKUP_FINDINGS && FINDINGS[code].verdict === 'bad' && FINDINGS[code].unready);
   if (isBroken) return 'exposed';
@@ -28,7 +28,7 @@ export function glanceAt({ clusters, findings, nowMs, starting = false, watching
   if (broken !== undefined) return { verdict: 'bad', headline: sentence(FINDINGS[broken.code].title), more: FINDINGS[broken.code].why };
   if (clusters.length === 0) {
     if (starting) return { verdict: 'unknown', headline: 'The daemon is starting', more: undefined };
-    return { verdict: 'unknown', headline: watching ? 'No backups were found yet' : 'No cluster is configured', more: undefined };
+    return { verdict: 'unknown', headline: watching ? 'No backups found yet' : 'No cluster is configured', more: undefined };
   }
 
   const by = Map.groupBy(clusters, (cluster) => protectionOf(cluster, nowMs));
@@ -37,34 +37,34 @@ export function glanceAt({ clusters, findings, nowMs, starting = false, watching
     return { verdict: 'bad', headline: `${subject(exposed, clusters)} not protected`, more: reasonOf(exposed) };
   }
   if (unknown.length > 0)
-    return { verdict: 'unknown', headline: 'Looking for backups', more: `The state of ${namesOf(unknown)} is not known yet.` };
+    return { verdict: 'unknown', headline: 'Listing backups', more: `The state of ${namesOf(unknown)} is not known yet.` };
 
   const ill = clusters.filter(({ verdict }) => verdict === 'bad');
-  if (ill.length > 0) return { verdict: 'bad', headline: troubleOf(ill), more: 'All backups are in order.' };
+  if (ill.length > 0) return { verdict: 'bad', headline: troubleOf(ill), more: 'All backups are healthy.' };
   const headline = `${subject(safe, clusters)} protected`;
   const warned = clusters.filter(({ verdict }) => verdict === 'warn');
   if (warned.length === 0 && findings.length === 0) return { verdict: 'ok', headline, more: undefined };
-  return { verdict: 'warn', headline, more: `Look at ${warned.length === 0 ? 'the daemon' : namesOf(warned)} today.` };
+  return { verdict: 'warn', headline, more: `Check ${warned.length === 0 ? 'the daemon' : namesOf(warned)} today.` };
 }
 
 function troubleOf(ill: readonly PageCluster[]): string {
   const [first] = ill;
   const worst = first?.findings.find(({ code }) => FINDINGS[code].verdict === 'bad');
   if (ill.length > 1 || first === undefined || worst === undefined)
-    return `${namesOf(ill)} ${ill.length === 1 ? 'needs' : 'need'} help now`;
+    return `${namesOf(ill)} ${ill.length === 1 ? 'needs' : 'need'} immediate attention`;
   return `${first.name}: ${FINDINGS[worst.code].title}`;
 }
 
-/** The subject of the headline with its verb. */
+/** Returns the subject and verb of the headline. */
 function subject(some: readonly PageCluster[], all: readonly PageCluster[]): string {
   if (some.length === 1) return `${some[0]!.name} is`;
   if (some.length === 2 && all.length === 2) return 'Both clusters are';
   return some.length === all.length ? `All ${all.length} clusters are` : `${some.length} of ${all.length} clusters are`;
 }
 
-/** One reason, or the names that belong to the number in the headline. */
+/** Returns the reason for a single cluster, or the names of the clusters that the headline counts. */
 function reasonOf(exposed: readonly PageCluster[]): string {
-  if (exposed.length > 1) return `This concerns ${namesOf(exposed)}.`;
+  if (exposed.length > 1) return `Affected: ${namesOf(exposed)}.`;
   const finding = exposed[0]!.findings.find(({ code }) => code in BACKUP_FINDINGS);
   return finding === undefined ? 'It has no recent backup.' : `${sentence(FINDINGS[finding.code].title)}.`;
 }

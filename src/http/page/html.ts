@@ -1,4 +1,4 @@
-/** Builds HTML. Every text passes {@link escapeText}, because names, keys, paths and errors can contain anything. */
+/** Builds HTML. All text goes through {@link escapeText}, because names, keys, paths and errors can contain anything. */
 
 /** Markup that needs no escaping. */
 export class Html {
@@ -11,15 +11,15 @@ export class Html {
 
 export type Content = string | number | Html | undefined | false | readonly Content[];
 
-/** For our own constants: nothing that came from outside. */
+/** Use this only for our own constants, never for external input. */
 export function constant(markup: string): Html {
   return new Html(markup);
 }
 
-/** Templates without their indentation, which is a third of the page. */
+/** Caches templates without their indentation, which would be a third of the page. */
 const compact = new WeakMap<TemplateStringsArray, readonly string[]>();
 
-/** Escapes every value, except Html. Quote attributes: their values are escaped the same way. */
+/** Escapes every value except Html. Always quote attributes, because their values are escaped the same way. */
 export function html(strings: TemplateStringsArray, ...values: readonly Content[]): Html {
   let parts = compact.get(strings);
   if (parts === undefined) {
@@ -41,13 +41,13 @@ function markupOf(value: Content): string {
 
 const ENTITIES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;', "'": '&#39;' };
 /**
- * Besides the characters with a meaning in HTML: control characters, and invisible ones that reorder
- * or split the text around them. U+200C and U+200D stay, because Persian and emoji need them.
+ * Matches HTML metacharacters, control characters, and invisible characters that reorder or split the surrounding text.
+ * U+200C and U+200D are kept, because Persian and emoji need them.
  */
 // eslint-disable-next-line no-control-regex
 const SPECIAL = /[&<>"'\u0000-\u001f\u007f-\u009f\u061c\u200b\u200e\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]|\p{Surrogate}/gu;
 
-/** Most texts have no such character, and this finds that out faster. */
+/** A fast pre-check, because most text contains no special character. */
 const PERHAPS = /[^\u0020-\u0021\u0023-\u0025\u0028-\u003b\u003d\u003f-\u007e]/;
 
 export function escapeText(text: string): string {
@@ -59,20 +59,20 @@ function visible(code: number): string {
   return code < 0x100 ? `\\x${code.toString(16).padStart(2, '0')}` : `\\u${code.toString(16).padStart(4, '0')}`;
 }
 
-/** A name that others chose. Its direction does not change that of the text around it. */
+/** Renders an untrusted name, isolated so that its text direction does not affect the surrounding text. */
 export function name(text: string): Html {
   return html`<bdi>${text}</bdi>`;
 }
 
-/** Sentences with commands in backticks, as in the tables of findings. */
+/** Renders sentences with commands in backticks, as the finding definitions have them. */
 export function prose(text: string): Html {
   const parts = text.split('`');
-  // Without its partner, a backtick is one of the text.
+  // An unpaired backtick is literal text.
   if (parts.length % 2 === 0) return html`${text}`;
   return html`${parts.map((part, index) => (index % 2 === 0 ? part : html`<code>${part}</code>`))}`;
 }
 
-/** Lines to copy: they stay lines. A narrow page breaks them at spaces, not after the hyphens of an option. */
+/** Renders commands to copy, preserving their lines. A narrow page wraps them at spaces, not after the hyphens of an option. */
 export function commands(lines: readonly string[]): Html {
   const wordsOf = (line: string): Html[] =>
     line.split(/( +)/).map((word) => (word.includes('-') ? html`<span>${word}</span>` : html`${word}`));

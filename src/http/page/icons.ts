@@ -1,10 +1,10 @@
 import type { Verdict } from '../../doctor/types.ts';
 import { html, type Html } from './html.ts';
 
-/** Verdicts differ by word and shape as well as by colour. */
+/** Verdicts differ by label and shape as well as by color. */
 export const WORDS: Readonly<Record<Verdict, string>> = { ok: 'healthy', unknown: 'unknown', warn: 'warning', bad: 'critical' };
 
-/** Drawn once, used by {@link icon}. */
+/** The symbols are defined once and referenced by {@link icon}. */
 export const SYMBOLS: Html = html`<svg class="symbols" aria-hidden="true">
   <symbol id="ok" viewBox="0 0 24 24">
     <circle cx="12" cy="12" r="11" />
@@ -24,7 +24,7 @@ export const SYMBOLS: Html = html`<svg class="symbols" aria-hidden="true">
   </symbol>
 </svg>`;
 
-/** Needs a word beside it. */
+/** An icon needs a text label next to it. */
 export function icon(verdict: Verdict): Html {
   return html`<svg class="icon ${verdict}" aria-hidden="true"><use href="#${verdict}" /></svg>`;
 }
@@ -36,7 +36,7 @@ const FAVICONS: Readonly<Record<Verdict, readonly [colour: string, path: string]
   unknown: ['#566072', 'M10 16h12'],
 };
 
-/** The tab shows the state too. */
+/** The browser tab also shows the state. */
 export function favicon(verdict: Verdict): string {
   const [colour, path] = FAVICONS[verdict];
   const svg = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32"><rect width="32" height="32" rx="8" fill="${colour}"/><path d="${path}" fill="none" stroke="#fff" stroke-width="4" stroke-linecap="round"/></svg>`;

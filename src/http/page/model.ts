@@ -1,54 +1,54 @@
-/** What the status page shows. The daemon fills this in from what it knows already: a request causes no call to etcd or a store. */
+/** The data of the status page. The daemon fills it in from state that it already has, so a request never calls etcd or a store. */
 import type { Finding, Verdict } from '../../doctor/types.ts';
 
-/** Times are ms since 1970. */
+/** Times are in milliseconds since the Unix epoch. */
 export interface PageModel {
   readonly version: string;
   readonly nowMs: number;
   /** Set by `withoutDetails`. */
   readonly reduced?: true;
-  /** Problems of the daemon itself. */
+  /** Findings about the daemon itself. */
   readonly findings: readonly Finding[];
-  /** First those of the configuration, then others that were found in its stores. */
+  /** The configured clusters come first, followed by other clusters found in the stores. */
   readonly clusters: readonly PageCluster[];
-  /** Some configured clusters are not among them yet. */
+  /** Some configured clusters are not listed yet. */
   readonly starting?: boolean;
-  /** The daemon also answers for clusters that are only in the stores. */
+  /** The daemon also monitors clusters that are known only from the stores. */
   readonly watching?: boolean;
-  /** Names of clusters that ended for good, by the word of a person. */
+  /** The names of clusters that an operator has dismissed as decommissioned. */
   readonly dismissed?: readonly string[];
 }
 
 export interface PageCluster {
   readonly name: string;
-  /** False: only its backups are known. */
+  /** If false, only the backups of the cluster are known. */
   readonly configured: boolean;
-  /** Not configured, but judged as if it were. */
+  /** The cluster is not configured, but is evaluated as if it were. */
   readonly watched?: true;
   readonly verdict: Verdict;
-  /** The stores are not listed yet, so nothing is known about its backups. */
+  /** The stores have not been listed yet, so nothing is known about the backups. */
   readonly listing?: boolean | undefined;
-  /** Since when its backups have been in order without a break, or, if they are not, since when not. */
+  /** When the backups entered their current state, healthy or unhealthy. */
   readonly sinceMs?: number | undefined;
-  /** The worst first. */
+  /** Sorted by severity, worst first. */
   readonly findings: readonly Finding[];
-  /** When the last examination by the doctor ended. */
+  /** When the last doctor run finished. */
   readonly examinedMs: number | undefined;
   readonly backups: {
-    /** The newest backup that all its stores hold, verified. */
+    /** The time of the newest verified backup that all of its stores have. */
     readonly newestMs: number | undefined;
-    /** Older than this is too old. */
+    /** The age beyond which the newest backup is too old. */
     readonly maxAgeMs: number | undefined;
-    /** The oldest verified backup: how far back a restore can go. */
+    /** The time of the oldest verified backup, which is how far back a restore can go. */
     readonly oldestMs: number | undefined;
     readonly provedMs: number | undefined;
     readonly drilledMs: number | undefined;
-    /** When a backup was last read again and found sound. */
+    /** When a backup was last re-read and found intact. */
     readonly verifiedMs?: number | undefined;
     readonly nextMs: number | undefined;
-    /** Which keys of the API server the newest backup needs, as sentences. */
+    /** The API server encryption keys that the newest backup needs, as sentences. */
     readonly needs?: readonly string[];
-    /** Changes are recorded, so that any moment in this time can be restored. */
+    /** The point-in-time recovery window that the change log covers. */
     readonly anyMoment?: { readonly sinceMs: number; readonly untilMs: number } | undefined;
     readonly complete: number;
     readonly partial: number;
@@ -56,7 +56,7 @@ export interface PageCluster {
     readonly days: readonly PageDay[];
   };
   readonly stores: readonly PageStore[];
-  /** Undefined: etcd does not answer, or the cluster is not configured. */
+  /** Undefined if etcd does not respond, or the cluster is not configured. */
   readonly etcd: PageEtcd | undefined;
   readonly running: readonly PageJob[];
   /** `standby`: another daemon takes the backups. */
@@ -67,7 +67,7 @@ export interface PageCluster {
 export interface PageDay {
   readonly startMs: number;
   readonly backups: number;
-  /** Some of them are partial or damaged. */
+  /** The number of partial or damaged backups. */
   readonly faulty: number;
   readonly proved: number;
   readonly drill: 'ok' | 'failed' | undefined;
@@ -78,19 +78,19 @@ export interface PageStore {
   readonly backups: number;
   readonly bytes: number;
   readonly newestMs: number | undefined;
-  /** Backups that it should hold but does not. */
+  /** The number of backups that the store should have but does not. */
   readonly missing: number;
-  /** Empty: there is an error, but the page may not show it. */
+  /** An empty string means that there is an error, but the page must not show it. */
   readonly error: string | undefined;
 }
 
 export interface PageEtcd {
-  /** Undefined: only learners answer, and they cannot tell. */
+  /** Undefined if only learners respond, because they cannot determine it. */
   readonly quorum: boolean | undefined;
   readonly members: readonly PageMember[];
-  /** For the member that is nearest to its quota. */
+  /** The values of the member that is closest to its quota. */
   readonly quota: { readonly usedBytes: number; readonly bytes: number | undefined; readonly reachedMs: number | undefined } | undefined;
-  /** Changes of the leader in the last day. */
+  /** The number of leader changes in the last day. */
   readonly leaderChanges: number;
 }
 
@@ -105,10 +105,10 @@ export interface PageMember {
 }
 
 export interface PageJob {
-  /** Such as `backup` or `defrag`. */
+  /** The job kind, such as `backup` or `defrag`. */
   readonly verb: string;
   readonly sinceMs: number | undefined;
   readonly message: string | undefined;
-  /** From 0 to 1. */
+  /** The progress, from 0 to 1. */
   readonly share: number | undefined;
 }

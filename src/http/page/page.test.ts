@@ -12,28 +12,28 @@ function headlineOf(model: PageModel): string | undefined {
 describe('the headline', () => {
   const healthy = clusterOf('prod');
   const old = { ...clusterOf('old', {}, 2 * DAY), verdict: 'bad' as const };
-  const noQuorum = clusterOf('edge', { verdict: 'bad', findings: [{ code: 'no-quorum', measured: '1 of 3 members answers' }] });
+  const noQuorum = clusterOf('edge', { verdict: 'bad', findings: [{ code: 'no-quorum', measured: '1 of 3 members responds' }] });
   const fresh = clusterOf('new', { verdict: 'unknown' });
   test.each([
     ['one healthy cluster', [healthy], 'prod is protected'],
     ['two healthy clusters', [healthy, clusterOf('staging')], 'Both clusters are protected'],
     ['a backup that is too old', [healthy, old], 'old is not protected'],
-    ['several of them', [healthy, old, { ...old, name: 'older' }], '2 of 3 clusters are not protected'],
-    ['sick members, but good backups', [healthy, noQuorum], 'edge: the cluster has no quorum'],
-    ['stores that are not listed yet', [{ ...fresh, backups: { ...fresh.backups, newestMs: undefined } }], 'Looking for backups'],
+    ['several unprotected clusters', [healthy, old, { ...old, name: 'older' }], '2 of 3 clusters are not protected'],
+    ['unhealthy members with good backups', [healthy, noQuorum], 'edge: the cluster has no quorum'],
+    ['stores that are not listed yet', [{ ...fresh, backups: { ...fresh.backups, newestMs: undefined } }], 'Listing backups'],
     ['no cluster', [], 'No cluster is configured'],
-  ])('names %s', (_, clusters, headline) => {
+  ])('describes %s', (_, clusters, headline) => {
     expect(headlineOf(modelOf(clusters))).toBe(headline);
   });
 
-  test('puts a broken daemon first', () => {
+  test('reports a broken daemon first', () => {
     expect(headlineOf(modelOf([healthy], { findings: [{ code: 'scheduler-stuck', measured: 'no tick for 9m' }] }))).toBe(
       'The scheduler has stopped',
     );
   });
 });
 
-test('bad clusters come first and are open, healthy ones are folded', () => {
+test('critical clusters come first and are expanded, and healthy clusters are collapsed', () => {
   const opened = [...renderPage(troubled()).matchAll(/<details[^>]* id="cluster-([^"]*)"[^>]*?( open)?>/g)].map(([, id, open]) => [
     id,
     open !== undefined,
@@ -50,15 +50,15 @@ test('twenty clusters stay below 60 KiB after gzip', () => {
   expect(gzipSync(renderPage(large())).length).toBeLessThan(60 * 1024);
 });
 
-describe('off loopback', () => {
-  /** Every text of the model, with the path to it. */
+describe('on a non-loopback address', () => {
+  /** Returns every string in the model, with its path. */
   function textsOf(value: unknown, path = ''): [path: string, text: string][] {
     if (typeof value === 'string') return [[path, value]];
     if (typeof value !== 'object' || value === null) return [];
     return Object.entries(value).flatMap(([key, inner]) => textsOf(inner, `${path}.${key}`));
   }
 
-  /** Replaces every text by one that is easy to find; codes and other words of ours stay. */
+  /** Replaces every string with a searchable marker. Codes and other enum values are kept. */
   function marked(value: unknown, path = ''): unknown {
     if (typeof value === 'string') return /\.(code|verdict|role|drill)$/.test(path) ? value : `SECRET${path.replaceAll(/\W/g, '-')}`;
     if (Array.isArray(value)) return value.map((inner, index) => marked(inner, `${path}.${index}`));
@@ -84,21 +84,21 @@ describe('off loopback', () => {
     expect(renderPage(troubled())).toContain('<figure');
   });
 
-  test('it still names the problem, with its reason and advice', () => {
+  test('the page still names the problem, with its reason and advice', () => {
     const page = renderPage(withoutDetails(troubled()));
     expect(page).toContain('The newest backup is too old');
-    expect(page).toContain('A restore would lose everything that was written since');
-    expect(page).toContain('2 of 3 members answer');
+    expect(page).toContain('A restore would lose everything written since');
+    expect(page).toContain('2 of 3 members respond');
   });
 });
 
-test('times are relative, with the exact time beside them', () => {
+test('times are relative, with the exact time next to them', () => {
   const page = renderPage(calm());
   expect(page).toContain('<time datetime="2026-05-19T12:20:08Z" title="2026-05-19 12:20 UTC">2 h 12 min ago</time>');
   expect(page).toContain('2026-05-19 14:32:08 UTC');
 });
 
-test('times that no calendar has do not break the page', () => {
+test('out-of-range times do not break the page', () => {
   const { backups } = clusterOf('prod');
   expect(
     renderPage(modelOf([clusterOf('prod', { backups: { ...backups, newestMs: 9e15, oldestMs: NaN, provedMs: -9e15 } })], { nowMs: NOW })),

@@ -1,4 +1,4 @@
-/** The whole page, as text. */
+/** Renders the complete page as text. */
 import type { Verdict } from '../../doctor/types.ts';
 import { clusterDetails, fact } from './cluster.ts';
 import { findingList } from './findings.ts';
@@ -12,15 +12,15 @@ import { STYLES } from './styles.ts';
 import { ago, exactly, formatSpan } from './times.ts';
 import { count } from './words.ts';
 
-/** The policy of the page has their hashes, so nothing may stand beside the text. */
+/** The Content Security Policy contains their hashes, so these elements must contain exactly this text. */
 const STYLE_ELEMENT = constant(`<style>${STYLES}</style>`);
 const SCRIPT_ELEMENT = constant(`<script>${SCRIPT}</script>`);
 
-/** Up to this many clusters, all are open. */
+/** With up to this many clusters, all are expanded. */
 const FEW = 2;
 const ORDER: readonly Verdict[] = ['bad', 'warn', 'unknown', 'ok'];
 
-/** Above this number, clusters that are known from the stores only become rows of a table, except some with problems. */
+/** Above this number, clusters that are known only from the stores become table rows, except for some with problems. */
 const MANY = 20;
 const MOST_PROBLEMS = 10;
 
@@ -81,17 +81,17 @@ export function renderPage(model: PageModel): string {
             </section>`
           }
           ${sorted.length > FEW && overview(sorted, sorted.filter(isDetailed))} ${section(own.length === 1 ? 'Cluster' : 'Clusters', own)}
-          ${section('Watched clusters', watched)} ${section('Also found in the stores', others)}
+          ${section('Watched clusters', watched)} ${section('Other clusters found in the stores', others)}
           ${
             dismissed.length > 0 &&
             html`<p class="note">
-              Dismissed until they write again: ${dismissed.map((each, index) => html`${index > 0 && ', '}${name(each)}`)}.
+              Dismissed until new backups appear: ${dismissed.map((each, index) => html`${index > 0 && ', '}${name(each)}`)}.
             </p>`
           }
         </main>
         <footer>
-          <p>etcd-warden ${version}. Read only: use the command line to change anything.</p>
-          ${reduced && html`<p>Names of members, errors and the timeline are hidden, because this address is open to the network. <code>http.details: always</code> shows them.</p>`}
+          <p>etcd-warden ${version}. This page is read-only: use the command line to make changes.</p>
+          ${reduced && html`<p>Member names, errors and the timeline are hidden, because this address is exposed to the network. <code>http.details: always</code> shows them.</p>`}
         </footer>
         ${SCRIPT_ELEMENT}
       </body>
@@ -99,14 +99,14 @@ export function renderPage(model: PageModel): string {
   return page.markup;
 }
 
-/** The same after a refresh, and good for a link. Names in a store can have characters that ids cannot. */
+/** Returns an ID that is stable across refreshes and usable in a link. Names in a store can contain characters that IDs cannot. */
 function idOf({ name }: PageCluster, index: number): string {
   return /^[a-z0-9-]+$/.test(name) ? `cluster-${name}` : `cluster.${index}`;
 }
 
-/** Of several clusters, the worst value: "up to", "at least". */
+/** With several clusters, shows the worst value ("up to", "at least"). */
 function glanceFacts({ clusters, nowMs }: PageModel): Html | undefined {
-  // A cluster without a schedule here can be as old as it likes.
+  // The backups of a cluster that has no schedule here may be of any age.
   const answered = clusters.filter((cluster) => cluster.configured || cluster.watched);
   const judged = answered.length > 0 ? answered : clusters;
   const known = judged.filter(({ backups }) => backups.newestMs !== undefined);
@@ -122,8 +122,8 @@ function glanceFacts({ clusters, nowMs }: PageModel): Html | undefined {
   return html`<dl>
     ${several ? fact('Newest backups', html`up to ${formatSpan(nowMs - oldest)} old`, exactly(oldest)) : fact('Newest backup', ago(oldest, nowMs), exactly(oldest))}
     ${since !== undefined && fact(broken.length > 0 ? 'Unprotected for' : 'Protected for', formatSpan(nowMs - since), html`since ${exactly(since)}`)}
-    ${reach !== undefined && fact('Reaches back', html`${several && 'at least '}${formatSpan(nowMs - reach)}`, exactly(reach))}
-    ${drilled !== undefined && fact(several ? 'Test restores' : 'Last test restore', several ? html`up to ${formatSpan(nowMs - drilled)} old` : ago(drilled, nowMs), exactly(drilled))}
+    ${reach !== undefined && fact('Backup history', html`${several && 'at least '}${formatSpan(nowMs - reach)}`, exactly(reach))}
+    ${drilled !== undefined && fact(several ? 'Restore drills' : 'Last restore drill', several ? html`up to ${formatSpan(nowMs - drilled)} old` : ago(drilled, nowMs), exactly(drilled))}
   </dl>`;
 }
 
@@ -136,7 +136,7 @@ function worstOf(
   return times.length === 0 ? undefined : choose(...times);
 }
 
-/** @param linked those with details */
+/** @param linked the clusters that have a details section */
 function overview(sorted: readonly Placed[], linked: readonly Placed[]): Html {
   const tallies = ORDER.flatMap((verdict) => {
     const number = sorted.filter(({ cluster }) => cluster.verdict === verdict).length;

@@ -1,4 +1,4 @@
-/** Clusters as rows of one table, for a page with hundreds of them. */
+/** Renders clusters as table rows, for a page with hundreds of clusters. */
 import { formatBytes } from '../../config/units.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { html, name, type Html } from './html.ts';
@@ -7,7 +7,7 @@ import type { PageCluster } from './model.ts';
 import { ago, formatSpan } from './times.ts';
 
 export interface Placed {
-  /** Unique on the page, and the same after a refresh. */
+  /** The ID is unique on the page and stable across refreshes. */
   readonly id: string;
   readonly cluster: PageCluster;
 }
@@ -22,7 +22,7 @@ export function clusterTable(placed: readonly Placed[], nowMs: number): Html {
         <th scope="col">Backups</th>
         <th scope="col">Size</th>
         <th scope="col">Verified</th>
-        <th scope="col">Test restore</th>
+        <th scope="col">Restore drill</th>
       </tr>
     </thead>
     <tbody>

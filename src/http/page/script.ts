@@ -1,38 +1,38 @@
 /**
- * Keeps an open page current. It changes only what differs, so that scroll position, focus, selected
- * text and open details stay. Without it the page works, and shows the state of the moment it was loaded.
+ * Keeps an open page up to date. It changes only what differs, which preserves the scroll position, focus, text
+ * selection and expanded details. Without the script the page still works, and shows the state at load time.
  */
 export const SCRIPT = String.raw`
 'use strict';
 (() => {
-  const EVERY_MS = 10000;
-  const ANSWER_MS = 8000;
+  const REFRESH_INTERVAL_MS = 10000;
+  const FETCH_TIMEOUT_MS = 8000;
   const lost = document.getElementById('lost');
   let timer;
-  let asking = false;
+  let fetching = false;
 
   async function refresh() {
     clearTimeout(timer);
-    if (asking || document.hidden) return;
-    asking = true;
+    if (fetching || document.hidden) return;
+    fetching = true;
     try {
-      const answer = await fetch(location.pathname, { cache: 'no-store', signal: AbortSignal.timeout(ANSWER_MS) });
-      if (!answer.ok) throw new Error('status ' + answer.status);
-      update(new DOMParser().parseFromString(await answer.text(), 'text/html'));
+      const response = await fetch(location.pathname, { cache: 'no-store', signal: AbortSignal.timeout(FETCH_TIMEOUT_MS) });
+      if (!response.ok) throw new Error('status ' + response.status);
+      update(new DOMParser().parseFromString(await response.text(), 'text/html'));
     } catch {
-      showLoss();
+      showDisconnected();
     }
-    asking = false;
-    timer = setTimeout(refresh, EVERY_MS);
+    fetching = false;
+    timer = setTimeout(refresh, REFRESH_INTERVAL_MS);
   }
 
-  /** An old page must not look like a current one. */
-  function showLoss() {
+  /** A stale page must not look current. */
+  function showDisconnected() {
     if (!lost.hidden) return;
-    const seen = document.querySelector('.as-of time').textContent;
+    const asOf = document.querySelector('.as-of time').textContent;
     document.documentElement.classList.add('lost');
-    document.title = 'No answer – etcd-warden';
-    lost.textContent = 'etcd-warden does not answer. Below is the state of ' + seen + '.';
+    document.title = 'No response – etcd-warden';
+    lost.textContent = 'etcd-warden does not respond. This page shows the state as of ' + asOf + '.';
     lost.hidden = false;
     for (const time of document.querySelectorAll('time[title]')) time.textContent = time.title;
   }
@@ -55,7 +55,7 @@ export const SCRIPT = String.raw`
       return;
     }
     if (old.localName === 'script') return;
-    // Opened by the reader or by a verdict, a cluster stays open.
+    // A cluster stays expanded once the user or a verdict has expanded it.
     const open = old.localName === 'details' && (old.open || (next.open && old.dataset.verdict !== next.dataset.verdict));
     for (const { name } of [...old.attributes]) if (!next.hasAttribute(name) && name !== 'open') old.removeAttribute(name);
     for (const { name, value } of next.attributes) if (old.getAttribute(name) !== value && name !== 'open') old.setAttribute(name, value);
@@ -93,8 +93,8 @@ export const SCRIPT = String.raw`
   document.addEventListener('visibilitychange', refresh);
   addEventListener('pageshow', (event) => event.persisted && refresh());
   reveal();
-  // A copy from the browser's cache is old already.
+  // A copy from the browser cache is already stale.
   const age = Date.now() - Date.parse(document.querySelector('.as-of time').dateTime);
-  timer = setTimeout(refresh, Math.abs(age) > EVERY_MS ? 0 : EVERY_MS);
+  timer = setTimeout(refresh, Math.abs(age) > REFRESH_INTERVAL_MS ? 0 : REFRESH_INTERVAL_MS);
 })();
 `;

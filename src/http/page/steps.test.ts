@@ -16,7 +16,7 @@ test('the page shows every part of a step, and escapes it', () => {
   expect(stepList([])).toBeUndefined();
 });
 
-test('a reason that begins with the name of the member keeps its small letter', () => {
-  const { markup } = stepList([{ title: 'start it', why: 'm2 does not answer', where: 'm2 (10.0.0.2)', commands: [] }])!;
-  expect(markup).toContain('>m2 does not answer<');
+test('a reason that starts with the member name is not capitalized', () => {
+  const { markup } = stepList([{ title: 'start it', why: 'm2 does not respond', where: 'm2 (10.0.0.2)', commands: [] }])!;
+  expect(markup).toContain('>m2 does not respond<');
 });

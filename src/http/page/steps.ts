@@ -10,7 +10,7 @@ export function stepList(steps: readonly Step[]): Html | undefined {
 }
 
 function stepItem({ title, why, where, commands: lines, answer, notes = [] }: Step): Html {
-  // The name of a member keeps its small letter.
+  // A leading member name stays in lower case.
   const reason = where !== undefined && why?.startsWith(`${memberNameOf(where)} `) === true ? why : sentence(why ?? '');
   return html`<li>
     ${prose(sentence(title))}${where !== undefined && html` <span class="where">${wherePrefix(where)}<bdi>${where}</bdi></span>`}

@@ -1,4 +1,4 @@
-/** Colours have a contrast of at least 4.5 to their background, in both schemes. */
+/** Every color has a contrast ratio of at least 4.5 against its background, in both color schemes. */
 export const STYLES = `
 :root {
   color-scheme: light dark;

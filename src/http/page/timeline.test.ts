@@ -6,7 +6,7 @@ const none = { backups: 0, faulty: 0, proved: 0, drill: undefined };
 const one = { backups: 1, faulty: 0, proved: 1, drill: undefined };
 
 test.each([
-  ['backups of every day', () => one, 'All the last 90 days have a backup.'],
+  ['a backup on every day', () => one, 'All of the last 90 days have a backup.'],
   [
     'the longest gap, not the time before the first backup',
     (age: number) => (age > 40 || (age > 2 && age < 6) ? none : one),
@@ -24,14 +24,14 @@ test.each([
       faulty: age === 3 ? 1 : 0,
       drill: age === 4 ? ('failed' as const) : age === 9 ? ('ok' as const) : undefined,
     }),
-    'All the last 90 days have a backup. Partial or damaged: 16 May. Successful test restores: 10 May. Failed test restores: 15 May.',
+    'All of the last 90 days have a backup. Partial or damaged: 16 May. Successful restore drills: 10 May. Failed restore drills: 15 May.',
   ],
-  ['nothing', () => none, 'No backup is left from the last 90 days.'],
-])('sentences tell of %s', (_, part, sentences) => {
+  ['nothing', () => none, 'No backup remains from the last 90 days.'],
+])('the caption describes %s', (_, part, sentences) => {
   expect(sentencesOf(daysOf(part))).toBe(sentences);
 });
 
-test('neighbouring days that look the same are one shape with one title', () => {
+test('adjacent days that look the same are merged into one group with one title', () => {
   const { markup } = timeline(
     daysOf((age) => (age === 1 ? none : one)),
     'days',

@@ -1,4 +1,4 @@
-/** The last 90 days of backups, as a picture and as sentences. */
+/** Renders the last 90 days of backups, as a chart and as text. */
 import { html, type Html } from './html.ts';
 import type { PageDay } from './model.ts';
 import { formatDay } from './times.ts';
@@ -7,10 +7,10 @@ import { count } from './words.ts';
 const HEIGHT = 40;
 const COLUMN = 10;
 
-/** They differ in height and place as well as in colour. */
+/** The marks differ in height and position as well as in color. */
 type Kind = 'proved' | 'plain' | 'faulty' | 'none';
 type Mark = Kind | 'ok' | 'failed';
-/** Each begins at the upper left corner of its bar. */
+/** Each path starts at the upper left corner of its bar. */
 const SHAPES: Readonly<Record<Mark, string>> = {
   proved: '10h8v30h-8z',
   plain: '21h8v19h-8z',
@@ -24,11 +24,11 @@ const LEGEND: Readonly<Record<Mark, string>> = {
   plain: 'backup',
   faulty: 'partial or damaged',
   none: 'none kept',
-  ok: 'test restore',
-  failed: 'failed test restore',
+  ok: 'restore drill',
+  failed: 'failed restore drill',
 };
 
-/** Marks above the bars. The legend shows them in the middle of its line. */
+/** These marks are drawn above the bars. The legend centers them vertically. */
 const ABOVE = { ok: true, failed: true };
 const MARKS = Object.keys(LEGEND) as Mark[];
 
@@ -53,7 +53,7 @@ export function timeline(days: readonly PageDay[], id: string): Html | undefined
   </figure>`;
 }
 
-/** Neighbours that look the same are one shape: a page with many clusters stays small. */
+/** Adjacent days that look the same are merged into one group, which keeps a page with many clusters small. */
 function shapes(days: readonly PageDay[]): Html[] {
   const runs: PageDay[][] = [];
   for (const day of days) {
@@ -77,7 +77,7 @@ function titleOf(run: readonly PageDay[]): string {
     backups === 0 ? 'no backup' : count(backups, 'backup'),
     faulty > 0 && `${faulty} partial or damaged`,
     proved > 0 && `${proved} confirmed`,
-    first.drill && (first.drill === 'ok' ? 'test restore' : 'failed test restore'),
+    first.drill && (first.drill === 'ok' ? 'restore drill' : 'failed restore drill'),
   ];
   const dates = first === last ? formatDay(first.startMs) : `${formatDay(first.startMs)} to ${formatDay(last.startMs)}`;
   return `${dates}: ${facts.filter(Boolean).join(', ')}`;
@@ -89,21 +89,21 @@ function kindOf({ backups, faulty, proved }: PageDay): Kind {
   return proved > 0 ? 'proved' : 'plain';
 }
 
-/** @param columns where its bars begin */
+/** @param columns the x coordinates where the bars start */
 function markOf(kind: Mark | undefined, columns: readonly number[]): Html | undefined {
   if (kind === undefined) return undefined;
   const bar = SHAPES[kind];
   return html`<path class="${kind}" d="${columns.map((x) => `M${x} ${bar}`).join('')}" />`;
 }
 
-/** What the picture shows, for those who cannot see it, and exact for those who can. */
+/** Describes the chart in text, for screen readers and to give exact values. */
 export function describe(days: readonly PageDay[]): string {
   const kept = days.filter(({ backups }) => backups > 0);
   const sentences =
     kept.length === 0
-      ? [`No backup is left from the last ${days.length} days.`]
+      ? [`No backup remains from the last ${days.length} days.`]
       : [
-          `${kept.length === days.length ? 'All' : `${kept.length} of`} the last ${days.length} days ${kept.length === 1 ? 'has' : 'have'} a backup.`,
+          `${kept.length === days.length ? 'All of' : `${kept.length} of`} the last ${days.length} days ${kept.length === 1 ? 'has' : 'have'} a backup.`,
         ];
   const gap = longestGap(days);
   if (gap !== undefined && kept.length > 0)
@@ -116,12 +116,12 @@ export function describe(days: readonly PageDay[]): string {
   if (faulty.length > 0) sentences.push(`Partial or damaged: ${datesOf(faulty)}.`);
   const failed = days.filter(({ drill }) => drill === 'failed');
   const sound = days.filter(({ drill }) => drill === 'ok');
-  if (sound.length > 0) sentences.push(`Successful test restores: ${datesOf(sound)}.`);
-  if (failed.length > 0) sentences.push(`Failed test restores: ${datesOf(failed)}.`);
+  if (sound.length > 0) sentences.push(`Successful restore drills: ${datesOf(sound)}.`);
+  if (failed.length > 0) sentences.push(`Failed restore drills: ${datesOf(failed)}.`);
   return sentences.join(' ');
 }
 
-/** Between two backups, or up to today. Days before the first backup are no gap. */
+/** Returns the longest gap between two backups, or up to today. Days before the first backup do not count. */
 function longestGap(days: readonly PageDay[]): PageDay[] | undefined {
   let longest: PageDay[] | undefined;
   let current: PageDay[] = [];
@@ -134,5 +134,5 @@ function longestGap(days: readonly PageDay[]): PageDay[] | undefined {
 
 function datesOf(days: readonly PageDay[]): string {
   const last = days.slice(-4).map(({ startMs }) => formatDay(startMs));
-  return days.length > last.length ? `${days.length} days, last ${last.at(-1)}` : last.join(', ');
+  return days.length > last.length ? `${days.length} days, most recently ${last.at(-1)}` : last.join(', ');
 }

@@ -4,8 +4,8 @@ import type { ReadyReport } from '../types.ts';
 import type { PageCluster, PageModel } from './model.ts';
 
 /**
- * Leaves what /readyz and /metrics show to everyone: names of clusters and stores, times, sizes,
- * counts, and the codes of findings. Copies each field by name, so that a new one stays private.
+ * Keeps only what /readyz and /metrics show to everyone: cluster and store names, times, sizes, counts and finding
+ * codes. Each field is copied by name, so that a new field stays private.
  */
 export function withoutDetails({ version, nowMs, findings, clusters, starting = false, watching = false }: PageModel): PageModel {
   return {
@@ -13,7 +13,7 @@ export function withoutDetails({ version, nowMs, findings, clusters, starting = 
     nowMs,
     reduced: true,
     findings: publicFindings(findings),
-    // /metrics has the names of watched clusters too.
+    // /metrics also exposes the names of watched clusters.
     clusters: clusters.filter(({ configured, watched }) => configured || watched).map(publicCluster),
     starting,
     watching,
@@ -27,7 +27,7 @@ export function reportWithoutDetails({ ready, reasons, clusters }: ReadyReport):
 }
 
 function fixedText(code: string): string {
-  return code in FINDINGS ? FINDINGS[code as keyof typeof FINDINGS].title : 'the log of the daemon has the reason';
+  return code in FINDINGS ? FINDINGS[code as keyof typeof FINDINGS].title : 'see the daemon log for the reason';
 }
 
 function publicCluster({
@@ -67,7 +67,7 @@ function publicCluster({
       quorum: etcd.quorum,
       quota: etcd.quota && { usedBytes: etcd.quota.usedBytes, bytes: etcd.quota.bytes, reachedMs: etcd.quota.reachedMs },
       leaderChanges: etcd.leaderChanges,
-      // Only their number remains.
+      // Only the member count remains.
       members: etcd.members.map(({ role }) => ({
         name: '',
         role: role === 'unreachable' ? role : 'follower',
@@ -83,7 +83,7 @@ function publicCluster({
   };
 }
 
-/** Without their subjects, several findings can be the same. */
+/** Without their subjects, several findings can be identical. */
 function publicFindings(findings: readonly Finding[]): Finding[] {
   const codes = new Set(findings.map(({ code }) => code).filter((code) => code in FINDINGS));
   return [...codes].map((code) => ({ code, measured: '' }));

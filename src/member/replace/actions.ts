@@ -1,7 +1,4 @@
-/**
- * Carries out single steps. Each may be interrupted anywhere, because the next step is derived from
- * a new look.
- */
+/** Executes single steps. A step may be interrupted at any point, because the next step is derived from a fresh probe. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatDurationShort } from '../../config/units.ts';
 import { crashPoint } from '../../crash-points.ts';
@@ -25,13 +22,16 @@ import { nameOf, subjectOf } from './subject.ts';
 import type { StepContext } from './step-context.ts';
 import type { ReplaceState, Step } from './types.ts';
 
-/** etcd may call a learner behind for a moment while clients write. */
+/** etcd may briefly report a learner as behind while clients are writing. */
 const PROMOTE_PATIENCE_MS = 120_000;
 
 /** A warning is repeated in the result of the replacement. */
 export type Remark = string | { readonly warning: string };
 
-/** @returns remarks for the operator. @throws WardenError */
+/**
+ * @returns notes for the operator
+ * @throws WardenError
+ */
 export async function carryOut(step: Exclude<Step, { kind: 'done' }>, state: ReplaceState, run: StepContext): Promise<Remark[]> {
   const name = nameOf(state);
   switch (step.kind) {
@@ -86,7 +86,7 @@ async function changeUnderLock(
   });
 }
 
-/** Writes the note first, because after the removal the cluster does not know the addresses of the member. */
+/** Writes the replacement record first, because the cluster no longer knows the member's addresses after the removal. */
 async function remove(member: Member, state: ReplaceState, run: StepContext): Promise<Remark[]> {
   const { context, memory, note, now } = run;
   const { id, peerUrls, clientUrls, learner } = member;
@@ -99,7 +99,7 @@ async function remove(member: Member, state: ReplaceState, run: StepContext): Pr
   if (places.includes('etcd')) return [];
   return [
     {
-      warning: `etcd accepts no writes now: to continue on another machine after an interruption, add ${command('--peer-urls', peerUrls.join(','))}`,
+      warning: `etcd currently accepts no writes: to continue on another host after an interruption, add ${command('--peer-urls', peerUrls.join(','))}`,
     },
   ];
 }
@@ -107,11 +107,11 @@ async function remove(member: Member, state: ReplaceState, run: StepContext): Pr
 async function stop(step: Extract<Step, { kind: 'stop' }>, name: string, run: StepContext): Promise<Remark[]> {
   const { manager, pace, context, place } = run;
   if (manager === undefined) {
-    const astray = `${name} runs as a new cluster and cannot join the others: it was started with old data, or with initial-cluster-state "new". Stop it, and start it again with "existing" and an empty data directory.\n\n`;
-    const data = place === undefined ? '' : `, and move the old data in ${place.dataDir} to another name`;
+    const astray = `${name} is running as a new cluster and cannot join the other members: it was started with old data, or with initial-cluster-state "new". Stop it, and start it again with "existing" and an empty data directory.\n\n`;
+    const data = place === undefined ? '' : `, and move the old data in ${place.dataDir} aside`;
     run.tell(
       [
-        `${step.astray === true ? astray : ''}on the machine of ${name}: stop its etcd, so that nothing starts it again${data}. For example:`,
+        `${step.astray === true ? astray : ''}on the host of ${name}: stop etcd, make sure that nothing restarts it${data}. For example:`,
         '',
         '  systemctl stop etcd',
         '  mv /etc/kubernetes/manifests/etcd.yaml /etc/kubernetes/     # a static pod',
@@ -120,7 +120,7 @@ async function stop(step: Extract<Step, { kind: 'stop' }>, name: string, run: St
     );
     return untilChanged(step, name, run, ({ data }) => {
       const usedBy = data?.usedBy === undefined ? '' : `: ${data.usedBy}`;
-      return `waiting until the etcd of ${name} is stopped${usedBy}`;
+      return `waiting until etcd on ${name} is stopped${usedBy}`;
     });
   }
   context.progress({ step: 'stop', subject: name, message: `stopping ${manager.name}` });
@@ -135,8 +135,8 @@ async function stop(step: Extract<Step, { kind: 'stop' }>, name: string, run: St
         data?.usedBy !== undefined
           ? `${data.dataDir} is still in use (${data.usedBy})`
           : process.peerPort === 'open'
-            ? 'a process still listens at its peer address'
-            : 'it still runs';
+            ? 'a process is still listening at its peer address'
+            : 'it is still running';
       throw new WardenError('surprise', `${manager.name} was stopped, but ${what} ${Math.round(pace.stopMs / 1000)} s later`, {
         hint: 'find that process with `ss -ltnp` or `fuser`, then run the same command again to continue',
       });
@@ -156,18 +156,18 @@ async function moveAway(step: Step, name: string, run: StepContext): Promise<Rem
   }
   if (place !== undefined) {
     const commands = [moveDataCommand(place.dataDir), ...(place.walDir === undefined ? [] : [moveCommand(place.walDir)])];
-    run.tell([`move the old data of ${name} away, and delete nothing:`, '', ...commands.map((line) => `  ${line}`)].join('\n'));
-    return untilChanged(step, name, run, () => `waiting until ${place.dataDir} holds no data`);
+    run.tell([`move the old data of ${name} aside, and do not delete anything:`, '', ...commands.map((line) => `  ${line}`)].join('\n'));
+    return untilChanged(step, name, run, () => `waiting until ${place.dataDir} contains no data`);
   }
-  const question = `has the etcd of ${name} been stopped on its machine for good, and has its old data been moved away?`;
+  const question = `has etcd been permanently stopped on the host of ${name}, and has its old data been moved aside?`;
   if (run.ask === undefined || !(await run.ask(question)))
     throw new WardenError(
       'refused',
-      `${name} was removed from the cluster, but it is not confirmed that its old data on another machine was moved away`,
+      `${name} was removed from the cluster, but it is not confirmed that its old data on another host was moved aside`,
       {
         hint:
-          `on its machine, stop etcd and move the data directory away, with the WAL directory if that is separate: \`${moveDataCommand('DATA_DIR')}\`. ` +
-          'Then run the same command with --data-moved. Or run it on that machine with --data-dir, and --unit or --static-pod',
+          `on its host, stop etcd and move the data directory aside, along with any separate WAL directory: \`${moveDataCommand('DATA_DIR')}\`. ` +
+          'Then run the same command with --data-moved. Or run it on that host with --data-dir, and --unit or --static-pod',
       },
     );
   memory.dataMoved = true;
@@ -180,12 +180,11 @@ async function start(step: Extract<Step, { member: Member }>, name: string, stat
   const joined = startWith(name, step.member.id, state.view.members);
   if (manager === undefined) {
     run.tell(startText(joined));
-    return untilChanged(step, name, run, () => `waiting until the etcd of ${name} is started`);
+    return untilChanged(step, name, run, () => `waiting until etcd on ${name} is started`);
   }
   const remarks: string[] = [];
   let running = await manager.running(signal);
-  // systemd or an operator started it too early: with these settings it ends again and again, and
-  // never joins.
+  // systemd or an operator started etcd too early: with these settings it exits repeatedly and never joins.
   if (running && state.data?.data === 'none' && faultsOf(await manager.config(signal), joined).length > 0) {
     await manager.stop(signal);
     running = false;
@@ -202,10 +201,7 @@ async function start(step: Extract<Step, { member: Member }>, name: string, stat
   return [...remarks, ...(await untilChanged(step, name, run, () => `waiting until ${name} joins`, true))];
 }
 
-/**
- * With wrong settings the member would form a cluster of its own, or end at once. So it is not
- * started before they are right.
- */
+/** With wrong settings the member would form its own cluster or exit immediately, so it is not started until they are correct. */
 async function untilConfigured(joined: StartWith, manager: NonNullable<StepContext['manager']>, run: StepContext): Promise<void> {
   const { context, pace } = run;
   const { name } = joined;
@@ -220,13 +216,13 @@ async function untilConfigured(joined: StartWith, manager: NonNullable<StepConte
     if (faults.length === 0) return;
     const text = faults.join('\n');
     if (text !== last)
-      run.tell(`${name} is not started before you change this (etcd-warden changes only initial-cluster-state):\n\n${text}`);
+      run.tell(`${name} will not be started until you fix these settings (etcd-warden changes only initial-cluster-state):\n\n${text}`);
     last = text;
     if (performance.now() > giveUpMs)
       throw new WardenError('refused', `${name} was not started: ${faults.join('; ')}`, {
-        hint: 'change this, and run the same command again',
+        hint: 'fix the settings, and run the same command again',
       });
-    context.progress({ step: 'start', subject: name, message: `waiting until the settings of ${name} are right` });
+    context.progress({ step: 'start', subject: name, message: `waiting until the settings of ${name} are correct` });
     await wait(name, run);
   }
 }
@@ -234,8 +230,8 @@ async function untilConfigured(joined: StartWith, manager: NonNullable<StepConte
 async function check(member: Member, name: string, state: ReplaceState, run: StepContext): Promise<Remark[]> {
   const { verdict, message } = await run.lock(`comparison of ${name} with the other members`, () => compareHashes(state.view, run));
   if (verdict === 'differ')
-    throw new WardenError('surprise', `${name} is back, but the members have different data: ${message}`, {
-      hint: 'find out whose data is right before anything else; `etcd-warden status` shows the alarms',
+    throw new WardenError('surprise', `${name} has rejoined, but the members have different data: ${message}`, {
+      hint: 'first determine which members have the correct data; `etcd-warden status` shows the alarms',
     });
   run.memory.checked = true;
   const { clientUrls } = member;
@@ -249,14 +245,14 @@ async function check(member: Member, name: string, state: ReplaceState, run: Ste
           },
         ]
       : before.length > 0 && before.toSorted().join() !== clientUrls.toSorted().join()
-        ? [{ warning: `warning: ${name} advertised ${before.join(', ')} to clients before, and ${clientUrls.join(', ')} now` }]
+        ? [{ warning: `warning: the client URLs of ${name} changed from ${before.join(', ')} to ${clientUrls.join(', ')}` }]
         : []),
   ];
 }
 
 /**
- * Looks again and again until another step is due.
- * @param managed fail when the manager does not run the member any more
+ * Polls until a different step is due.
+ * @param managed fail if the unit or static pod no longer runs the member
  */
 async function untilChanged(
   step: Step,
@@ -269,7 +265,7 @@ async function untilChanged(
   const giveUpMs = performance.now() + pace.waitMs;
   let message = `waiting for ${name}`;
   for (;;) {
-    // During an election a look can fail.
+    // A probe can fail during an election.
     const state = await run.look(context.signal).catch(asError);
     if (context.signal.aborted) throw interruption(context.signal, `waiting for ${name}`);
     let failure = '';
@@ -280,13 +276,13 @@ async function untilChanged(
       message = messageOf(state);
       if (managed && manager !== undefined && state.process.managed === 'stopped') {
         const why = symptomsOfLog(await manager.log(context.signal)).map((symptom) => symptom.message);
-        throw new WardenError('surprise', [`${manager.name} ended before ${name} had joined`, ...why].join('; '), {
-          hint: 'check its log; the same command starts it again',
+        throw new WardenError('surprise', [`${manager.name} exited before ${name} had joined`, ...why].join('; '), {
+          hint: 'check its log; running the same command starts it again',
         });
       }
     }
     if (performance.now() > giveUpMs)
-      throw new WardenError('timeout', `${message}: not within ${formatDurationShort(pace.waitMs)}${failure}`, {
+      throw new WardenError('timeout', `${message}: timed out after ${formatDurationShort(pace.waitMs)}${failure}`, {
         hint: 'run the same command again to continue',
       });
     context.progress({ step: step.kind, subject: name, message: `${message}${failure}` });
@@ -303,7 +299,7 @@ async function wait(name: string, { context: { signal }, pace }: StepContext): P
   if (signal.aborted) throw interruption(signal, `waiting for ${name}`);
 }
 
-/** For example `20261123T010203Z`. */
+/** Returns, for example, `20261123T010203Z`. */
 function stampOf(date: Date): string {
   return date.toISOString().replace(/[-:]|\.\d+/g, '');
 }

@@ -1,4 +1,4 @@
-/** Finds out what is wrong with a member. */
+/** Diagnoses what is wrong with a member. */
 import { hex } from '../../etcd/ids.ts';
 import { parseEntry } from '../../etcd/log/entry.ts';
 import { eventOf } from '../../etcd/log/events.ts';
@@ -10,7 +10,7 @@ import { isHealthy } from '../../etcd/voters.ts';
 import type { StartConfig } from './manifest/start-config.ts';
 import type { ReplaceState, Symptom } from './types.ts';
 
-/** What a fault in the log means for the member. Its own words follow those that name no cause. */
+/** Maps a fault in the etcd log to a symptom. Where the message names no cause, `quotes` appends the logged text. */
 const FAULTS: Readonly<Record<FaultCode, Symptom & { readonly quotes?: true }>> = {
   'snapshot-missing': {
     code: 'snapshot-db',
@@ -18,20 +18,20 @@ const FAULTS: Readonly<Record<FaultCode, Symptom & { readonly quotes?: true }>> 
   },
   'member-was-removed': { code: 'removed', message: 'it was removed from the cluster, and then started with its old data' },
   'wal-damaged': { code: 'damaged-wal', message: 'its write-ahead log is damaged or missing' },
-  'entries-lost': { code: 'entries-lost', message: 'its data lacks entries that it had confirmed' },
+  'entries-lost': { code: 'entries-lost', message: 'its data is missing entries that it had acknowledged' },
   'database-damaged': { code: 'damaged-db', message: 'its database is damaged' },
-  'data-missing': { code: 'disk-gone', message: 'the cluster knows it, but its data directory is empty' },
-  'corrupt-alarm': { code: 'corrupt', message: 'members report that its data differs from that of the others' },
+  'data-missing': { code: 'disk-gone', message: 'it is in the member list, but its data directory is empty' },
+  'corrupt-alarm': { code: 'corrupt', message: 'members report that its data differs from that of the other members' },
   'disk-full': { code: 'disk-full', message: 'its disk is full', quotes: true },
-  'disk-errors': { code: 'disk-errors', message: 'its disk fails', quotes: true },
-  'start-failed': { code: 'start-failed', message: 'etcd does not start', quotes: true },
+  'disk-errors': { code: 'disk-errors', message: 'its disk is failing', quotes: true },
+  'start-failed': { code: 'start-failed', message: 'etcd fails to start', quotes: true },
 };
 const FOREIGN: Symptom = {
   code: 'cluster-id-mismatch',
-  message: 'the other members refuse its messages, because it has another cluster id ("cluster ID mismatch")',
+  message: 'the other members reject its messages, because it has a different cluster ID ("cluster ID mismatch")',
 };
 
-/** @param lines of etcd. Only those since its last start count. */
+/** @param lines the etcd log; only lines since the last start count */
 export function symptomsOfLog(lines: readonly string[]): Symptom[] {
   const found = new Map<Symptom['code'], Symptom>();
   for (const line of lines) {
@@ -48,18 +48,18 @@ export function symptomsOfLog(lines: readonly string[]): Symptom[] {
   return [...found.values()];
 }
 
-/** Gathered once, before the first step. */
+/** Evidence is gathered once, before the first step. */
 export interface Evidence {
   readonly log: readonly Symptom[];
-  /** Ids of voters whose data differs from that of most; undefined = not compared, or no data has a majority. */
+  /** The IDs of voters whose data differs from the majority. Undefined if no comparison was made, or there is no majority. */
   readonly differing: readonly bigint[] | undefined;
-  /** Members differ, or etcd says so, and nothing tells which one is right. */
+  /** Set if members differ, or etcd reports that they do, and nothing indicates which member is correct. */
   readonly doubt?: string | undefined;
-  /** What the unit or static pod starts; undefined = unknown. */
+  /** The settings with which the unit or static pod starts etcd. Undefined if unknown. */
   readonly managed: StartConfig | undefined;
-  /** Why this command cannot stop the process or move the data; empty if it can, or if an operator does it. */
+  /** Why this command cannot stop the process or move the data. Empty if it can, or if an operator does it. */
   readonly obstacles: readonly string[];
-  /** Why the new member could not begin there, even if a person moves the old data. */
+  /** Why the new member could not start with an empty data directory there, even if an operator moves the old data. */
   readonly notAnew?: Refusal | undefined;
 }
 
@@ -76,28 +76,30 @@ export function symptomsOf(
   if (stray !== undefined) {
     const [what, why] =
       stray.clusterId === clusterId
-        ? ['another etcd with the same cluster id', 'it was restored alone, or made a cluster of its own']
-        : [`a member of cluster ${hex(stray.clusterId)}, not ${hex(clusterId)},`, 'it was started as a new cluster, or restored alone'];
-    add('other-cluster', `${what} answers at ${stray.endpoint}: ${why}`);
-  } else if (!member.reachable) add('down', `${label} does not answer: ${member.error?.message ?? 'for an unknown reason'}`);
+        ? ['a different etcd with the same cluster ID', 'it was restored on its own, or formed its own cluster']
+        : [
+            `a member of cluster ${hex(stray.clusterId)}, not ${hex(clusterId)},`,
+            'it was started as a new cluster, or restored on its own',
+          ];
+    add('other-cluster', `${what} responds at ${stray.endpoint}: ${why}`);
+  } else if (!member.reachable) add('down', `${label} does not respond: ${member.error?.message ?? 'the reason is unknown'}`);
   else if (!member.learner && !isHealthy(member))
-    add('not-answering', `${label} runs, but answers no linearizable read: ${member.error?.message ?? 'no answer in time'}`);
-  // A member that answers has its data in another place, or on another machine.
+    add('not-answering', `${label} is running, but does not serve linearizable reads: ${member.error?.message ?? 'timed out'}`);
+  // A member that responds has its data at a different path, or on another host.
   if (data?.data === 'none' && member.started && !member.reachable) add('disk-gone', withoutData(data));
   if (data?.identity?.kind === 'known' && data.identity.clusterId !== clusterId && stray === undefined && !member.reachable)
     add('other-cluster', `the data in ${data.dataDir} belongs to cluster ${hex(data.identity.clusterId)}, not to ${hex(clusterId)}`);
   for (const damage of data?.damage ?? []) add('damaged-db', damage);
   if (view.alarms.some(({ type, memberId }) => type === 'CORRUPT' && memberId === member.id))
-    add('corrupt', `CORRUPT is armed for ${label}`);
-  // Old damage in the log of a member that works was repaired since.
+    add('corrupt', `the CORRUPT alarm is active for ${label}`);
+  // If the member works, any damage in its log has since been repaired.
   for (const symptom of log)
     if ((symptom.code === 'corrupt' || !member.reachable || stray !== undefined) && !found.some(({ code }) => code === symptom.code))
       found.push(symptom);
-  if (differing?.includes(member.id) === true)
-    add('different-data', `the data of ${label} has another hash than that of the other members`);
+  if (differing?.includes(member.id) === true) add('different-data', `the data hash of ${label} differs from that of the other members`);
   return found;
 }
 
 export function withoutData({ dataDir, exists }: DataState): string {
-  return `${dataDir} ${exists ? 'holds no data' : 'does not exist: is its disk mounted?'}`;
+  return `${dataDir} ${exists ? 'contains no data' : 'does not exist: is its disk mounted?'}`;
 }

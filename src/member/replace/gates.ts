@@ -1,4 +1,4 @@
-/** Checks the rules before a member is taken out of the cluster. */
+/** Checks the rules before a member is removed for replacement. */
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import { labelOf, nameInOtherCase } from '../../etcd/view.ts';
@@ -17,7 +17,7 @@ import type { ReplaceState } from './types.ts';
 
 export interface GateOptions {
   readonly healthy: boolean;
-  /** Continue although another member is broken too, as long as a majority is left. */
+  /** Continue even though another member is also broken, as long as a majority remains. */
   readonly degraded: boolean;
   readonly evidence: Evidence;
 }
@@ -25,7 +25,7 @@ export interface GateOptions {
 export function replaceGates(state: ReplaceState, options: GateOptions): MemberGate[] {
   const { view } = state;
   const subject = subjectOf(state);
-  if (isUnknown(subject)) return [unknownGate(state)]; // other members would only seem to be broken too
+  if (isUnknown(subject)) return [unknownGate(state)]; // Further rules would wrongly report the intended member as another broken member.
   const target = subject.old ?? subject.fresh;
   const others = view.members.filter((member) => member.id !== target?.id);
   return [
@@ -45,15 +45,12 @@ export function replaceGates(state: ReplaceState, options: GateOptions): MemberG
   ];
 }
 
-/**
- * The etcd operator of OpenShift would undo what a person does. RKE2 and k3s have a procedure of
- * their own, see rancher.ts.
- */
+/** The OpenShift etcd operator would undo manual changes. RKE2 and k3s have their own procedure; see rancher.ts. */
 export function operatorGates({ openshift }: Pick<DetectedPlatform, 'openshift'>): MemberGate[] {
   if (openshift !== true) return [];
   return [
-    gate('managed', 'refused', 'this machine runs OpenShift, whose operator adds and removes the members of etcd', {
-      hint: 'use the procedure of OpenShift for an unhealthy etcd member. If this etcd does not belong to OpenShift, add --platform',
+    gate('managed', 'refused', 'this host runs OpenShift, whose etcd operator adds and removes members', {
+      hint: 'use the OpenShift procedure for replacing an unhealthy etcd member. If this etcd does not belong to OpenShift, add --platform',
     }),
   ];
 }
@@ -64,39 +61,45 @@ function isUnknown({ old, fresh, peerUrls }: Subject): boolean {
 
 function unknownGate({ name, view: { members } }: ReplaceState): MemberGate {
   const near = nameInOtherCase(members, name);
-  const hint = 'if it was removed already, add its peer URLs: --peer-urls https://HOST:2380';
-  return gate('unknown-member', 'refused', `the cluster has no member ${name}, but ${members.map(labelOf).toSorted().join(', ')}`, {
-    hint: near === undefined ? hint : `did you mean ${near}? Otherwise, ${hint}`,
-  });
+  const hint = 'if it has already been removed, add its peer URLs: --peer-urls https://HOST:2380';
+  return gate(
+    'unknown-member',
+    'refused',
+    `the cluster has no member ${name}; its members are ${members.map(labelOf).toSorted().join(', ')}`,
+    {
+      hint: near === undefined ? hint : `did you mean ${near}? Otherwise, ${hint}`,
+    },
+  );
 }
 
 function nameGates({ name, view: { members }, note }: ReplaceState): MemberGate[] {
   const same = members.filter((member) => member.name === name);
   if (same.length < 2 || note !== undefined) return [];
   const message = `${same.length} members have the name ${name}: ${same.map(({ id }) => hex(id)).join(', ')}`;
-  return [gate('name-ambiguous', 'refused', message, { hint: 'use the id of the broken member instead of its name' })];
+  return [gate('name-ambiguous', 'refused', message, { hint: 'use the ID of the broken member instead of its name' })];
 }
 
-/** On the wrong machine, or with the directory of another cluster, this command would stop a healthy member and move its data away. */
+/** On the wrong host, or with the directory of a different cluster, this command would stop a healthy member and move its data aside. */
 function dataGates(state: ReplaceState, { old, fresh }: Subject, { managed }: Evidence): MemberGate[] {
   const { data, view, process } = state;
   const name = nameOf(state);
-  const hint = `run this command on the machine of ${name}, or without --data-dir, --unit and --static-pod`;
+  const hint = `run this command on the host of ${name}, or without --data-dir, --unit and --static-pod`;
   if (managed?.name !== undefined && managed.name !== name)
     return [gate('wrong-data', 'refused', `${managed.where} runs ${managed.name}, not ${name}`, { member: managed.name, hint })];
   const identity = data?.identity;
   if (data === undefined || identity?.kind !== 'known') return [];
   if (identity.clusterId !== view.clusterId) {
-    // A broken member can have such data: it was started as a new cluster, or restored alone. But then it does not run in this one.
+    // A broken member can have such data if it was started as a new cluster or restored on its own. But then it is not
+    // running in this cluster.
     const runs = (old ?? fresh)?.reachable === true;
     const isElsewhere = data.usedBy !== undefined && process.peerPort === 'silent';
     if (!runs && !isElsewhere) return [];
-    const why = runs ? `and ${name} runs with other data` : `and the etcd that uses it is not at the peer address of ${name}`;
+    const why = runs ? `and ${name} is running with different data` : `and the etcd that uses it is not at the peer address of ${name}`;
     const sentence = `${data.dataDir} belongs to cluster ${hex(identity.clusterId)}, not to ${hex(view.clusterId)}, ${why}`;
-    const other = `name the data directory of ${name}, and its own unit or static pod`;
+    const other = `specify the data directory of ${name}, and its own unit or static pod`;
     return [
       gate('wrong-data', 'refused', sentence, {
-        hint: runs ? other : `${other}. If this is the one, stop the etcd that uses it, and run the same command again`,
+        hint: runs ? other : `${other}. If this is the correct directory, stop the etcd that uses it, and run the same command again`,
       }),
     ];
   }
@@ -104,23 +107,23 @@ function dataGates(state: ReplaceState, { old, fresh }: Subject, { managed }: Ev
   if (owner === undefined || owner === old || owner === fresh)
     return [gate('wrong-data', 'passed', `${data.dataDir} does not belong to another member`)];
   const member = labelOf(owner);
-  return [gate('wrong-data', 'refused', `${data.dataDir} holds the data of ${member}, not of ${name}`, { member, hint })];
+  return [gate('wrong-data', 'refused', `${data.dataDir} contains the data of ${member}, not of ${name}`, { member, hint })];
 }
 
-/** A member that was started as a new cluster looks healthy if only its own address is given. */
+/** A member that was started as a new cluster looks healthy if only its own endpoint is given. */
 const ALONE =
-  'if it belongs to a larger cluster, it was started as a new one: use --endpoints with a member of the larger cluster, not with this one';
+  'if it belongs to a larger cluster, it was started as a new cluster: point --endpoints at a member of the larger cluster instead';
 
 function brokenGates(state: ReplaceState, { old }: Subject, { healthy, evidence }: GateOptions): MemberGate[] {
   const { data, view } = state;
-  // After the removal this question is settled.
+  // After the removal, this check no longer applies.
   if (old === undefined) return [];
   const symptoms = symptomsOf(old, state, evidence);
   const label = labelOf(old);
   if (symptoms.length > 0 && symptoms.every(({ code }) => code === 'down'))
     return [
-      gate('not-broken', 'warned', `${label} does not answer, for an unknown reason`, {
-        hint: 'if only its etcd or its machine is stopped, start it instead: that is quicker, because it keeps its data',
+      gate('not-broken', 'warned', `${label} does not respond, for an unknown reason`, {
+        hint: 'if its etcd process or its host is merely stopped, start it instead: that is faster, because it keeps its data',
       }),
     ];
   if (symptoms.length > 0)
@@ -129,34 +132,34 @@ function brokenGates(state: ReplaceState, { old }: Subject, { healthy, evidence 
   const [message, hint] =
     evidence.doubt !== undefined
       ? [
-          `it is not known whether the data of ${label} is wrong: ${evidence.doubt}`,
-          'start members that are stopped, so that most of them agree. If you know that this member is wrong, add --healthy',
+          `cannot determine whether the data of ${label} is wrong: ${evidence.doubt}`,
+          "start any stopped members, so that a majority can agree. If you know that this member's data is wrong, add --healthy",
         ]
       : view.members.length === 1
-        ? [`${label} is the only member of its cluster, and answers`, ALONE]
+        ? [`${label} is the only member of its cluster, and it responds`, ALONE]
         : data?.data === 'none'
           ? [
-              `${label} answers, but ${withoutData(data)}`,
-              `use the data directory of ${label} on its own machine; if this is the one, and it was emptied while etcd ran, add --healthy`,
+              `${label} responds, but ${withoutData(data)}`,
+              `use the data directory of ${label} on its own host; if this is the correct directory and it was emptied while etcd was running, add --healthy`,
             ]
           : [
-              `nothing is wrong with ${label}: it answers, keeps up with the others, and its data is not known to differ`,
-              'to replace it anyway, for example for a new disk, add --healthy; until it is back, the cluster tolerates one failure less',
+              `nothing is wrong with ${label}: it responds, keeps up with the other members, and its data is not known to differ`,
+              'to replace it anyway, for example for a new disk, add --healthy; until it has rejoined, the cluster tolerates one less failure',
             ];
   return [gate('not-broken', 'refused', message, { hint })];
 }
 
-/** The new member would copy wrong data. */
+/** Refuses a replacement in which the new member could copy corrupt data. */
 function corruptGates({ alarms, members }: ClusterView, target: Member, differing: readonly bigint[] | undefined): MemberGate[] {
   const corrupt = alarms.filter(({ type }) => type === 'CORRUPT').map(({ memberId }) => memberId);
-  // Hashes are more reliable than an alarm, which an operator may have armed.
+  // Hashes are more reliable than an alarm, which an operator may have raised manually.
   const wrong = differing ?? corrupt;
   const doubtful = members.filter(({ id }) => id !== target.id && wrong.includes(id)).map(labelOf);
   return [
     ...(doubtful.length === 0
       ? []
       : [
-          gate('corrupt-elsewhere', 'refused', `the data of ${doubtful.join(', ')} is in doubt`, {
+          gate('corrupt-elsewhere', 'refused', `the data of ${doubtful.join(', ')} may be corrupt`, {
             hint: `replace ${doubtful[0]} instead: a new member could copy its data`,
           }),
         ]),
@@ -170,12 +173,12 @@ function downGate(view: ClusterView, others: readonly Member[], { fresh }: Subje
   const broken = others.filter(
     (member) => member.started && member.id !== fresh?.id && (member.learner ? !member.reachable : !isHealthy(member)),
   );
-  if (broken.length === 0) return gate('member-down', 'passed', 'all other members answer');
-  const message = `other members are broken too: ${broken.map((member) => `${labelOf(member)} (${member.error?.message ?? 'no answer'})`).join(', ')}`;
+  if (broken.length === 0) return gate('member-down', 'passed', 'all other members respond');
+  const message = `other members are broken too: ${broken.map((member) => `${labelOf(member)} (${member.error?.message ?? 'no response'})`).join(', ')}`;
   if (degraded) return gate('member-down', 'overridden', `${message}; --degraded was given`);
   return gate('member-down', 'refused', message, {
     hint: hasMajority(others)
-      ? 'start them if they are only stopped. Or add --degraded to replace one after the other: a majority is left, but no further member may fail'
+      ? 'start them if they are merely stopped. Or add --degraded to replace them one at a time: a majority remains, but no further member may fail'
       : waysOut(view),
   });
 }
@@ -187,34 +190,39 @@ function quorumAfterGates(view: ClusterView, others: readonly Member[], { old }:
     const restore = `\`${command('etcd-warden', 'restore', '--latest', '--plan', '--cluster', view.cluster)}\``;
     return [
       gate('quorum-after', 'refused', `${labelOf(old)} is the only voter: no other member has its data`, {
-        hint: `${ALONE}. If it was always alone, restore it: ${restore}. If it still answers, you can add another member first: \`etcd-warden member add\``,
+        hint: `${ALONE}. If it has always been the only member, restore it: ${restore}. If it still responds, you can add another member first: \`etcd-warden member add\``,
       }),
     ];
   }
-  const message = `without it ${voters.filter(isHealthy).length} of ${voters.length} voters work, ${majority(voters.length)} are needed`;
+  const message = `without this member, ${voters.filter(isHealthy).length} of ${voters.length} voters are healthy, ${majority(voters.length)} are needed`;
   return [gate('quorum-after', hasMajority(others) ? 'passed' : 'refused', message, { hint: waysOut(view) })];
 }
 
 function joiningGates(state: ReplaceState, subject: Subject): MemberGate[] {
   if (subject.fresh !== undefined) return [];
   const { as, why, warning } = joiningOf(state, subject);
-  const message = `it comes back as a ${as}: ${why}`;
+  const message = `it rejoins as a ${as}: ${why}`;
   return [warning === undefined ? gate('version-hazard', 'passed', message) : gate('version-hazard', 'warned', `${message}; ${warning}`)];
 }
 
-/** After the removal, the cluster would lack a member until a person stops the process and moves the data. */
+/**
+ * Checks that this command can stop the process and move the data. Otherwise the cluster would lack a member after the
+ * removal until an operator does it.
+ */
 function handsGates({ data, process }: ReplaceState, { old }: Subject, { obstacles, managed, notAnew }: Evidence): MemberGate[] {
   if (old === undefined || data === undefined) return [];
   const refusals = notAnew === undefined ? [] : [gate('out-of-reach', 'refused', notAnew.message, { hint: notAnew.hint })];
   if (process.managed === undefined) return refusals;
   const where = managed?.where ?? 'the unit or static pod';
   const stranger =
-    process.managed === 'stopped' && data.usedBy !== undefined ? [`${where} is stopped, but another process runs: ${data.usedBy}`] : [];
+    process.managed === 'stopped' && data.usedBy !== undefined
+      ? [`${where} is stopped, but another process is running: ${data.usedBy}`]
+      : [];
   const found = [...stranger, ...obstacles];
   if (found.length > 0)
     refusals.push(
       gate('out-of-reach', 'refused', found.join('; '), {
-        hint: 'run this command as root, and name the unit or static pod that runs this etcd. Without --unit and --static-pod, it tells you what to do by hand',
+        hint: 'run this command as root, and specify the unit or static pod that runs this etcd. Without --unit and --static-pod, the command prints the manual steps',
       }),
     );
   return refusals.length > 0 ? refusals : [gate('out-of-reach', 'passed', 'its process can be stopped, and its data moved')];
@@ -227,10 +235,10 @@ function settingsGates(state: ReplaceState, { old, fresh, peerUrls }: Subject, {
   const others = state.view.members.filter((member) => member !== old && member !== fresh);
   const joined = startWith(name, 0n, [...others, { id: 0n, name, peerUrls, clientUrls: [], learner: false }]);
   const faults = faultsOf({ ...managed, initialClusterState: 'existing' }, joined);
-  if (faults.length === 0) return [gate('start-settings', 'passed', `${managed.where} lists the present members`)];
+  if (faults.length === 0) return [gate('start-settings', 'passed', `${managed.where} lists the current members`)];
   return faults.map((fault) =>
     gate('start-settings', 'warned', fault, {
-      hint: `change this by hand, because etcd-warden changes only initial-cluster-state; ${name} is not started before`,
+      hint: `fix this manually, because etcd-warden changes only initial-cluster-state; ${name} will not be started until then`,
     }),
   );
 }

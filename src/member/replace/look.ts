@@ -1,4 +1,4 @@
-/** Observes what a replacement depends on. */
+/** Probes the state that a replacement depends on. */
 import { connect } from 'node:net';
 import type { JobContext } from '../../context.ts';
 import { credentialsOf } from '../../etcd/credentials.ts';
@@ -54,8 +54,8 @@ export async function lookAtMember(
 }
 
 /**
- * After the removal no other look asks the old addresses. Asks only for the status, and only where
- * an address may be dialled.
+ * After the removal, no other probe queries the old addresses. This requests only the status, and only from addresses
+ * that may be dialed.
  */
 async function straysAt(urls: readonly string[], access: ClusterAccess, clusterId: bigint, signal: AbortSignal): Promise<Stray[]> {
   const credentials = credentialsOf(access);
@@ -66,7 +66,7 @@ async function straysAt(urls: readonly string[], access: ClusterAccess, clusterI
         const { endpoint, clusterId: its, memberId, version } = await withMember(access, url, (client) => client.status(signal));
         return its === clusterId ? [] : [{ endpoint, clusterId: its, memberId, version, advertisedBy: undefined, removed: false }];
       } catch {
-        return []; // usually nothing runs there any more
+        return []; // Usually nothing is running there anymore.
       }
     }),
   );
@@ -75,7 +75,7 @@ async function straysAt(urls: readonly string[], access: ClusterAccess, clusterI
 
 const PORT_PATIENCE_MS = 2_000;
 
-/** Connects, and sends nothing. */
+/** Connects without sending any data. */
 export async function probePeers(urls: readonly string[], signal: AbortSignal): Promise<ProcessState['peerPort']> {
   const answers = await Promise.all(urls.map((url) => probe(parseEndpoint(url, false), signal)));
   signal.throwIfAborted();
@@ -90,7 +90,7 @@ function probe({ host, port }: Endpoint, signal: AbortSignal): Promise<ProcessSt
   const timer = setTimeout(stop, PORT_PATIENCE_MS);
   signal.addEventListener('abort', stop, { once: true });
   socket.once('connect', () => resolve('open'));
-  // A machine that is off, or a firewall that drops packets, does not prove that no etcd runs there.
+  // A powered-off host, or a firewall that drops packets, does not prove that no etcd is running there.
   socket.once('error', (error: NodeJS.ErrnoException) => resolve(error.code === 'ECONNREFUSED' ? 'silent' : 'unknown'));
   return promise.finally(() => {
     clearTimeout(timer);
@@ -99,7 +99,7 @@ function probe({ host, port }: Endpoint, signal: AbortSignal): Promise<ProcessSt
   });
 }
 
-/** Runs once: the log does not change what happened, and each hash holds its member up. */
+/** Runs only once, because the log describes the past, and HashKV blocks writes on each member. */
 export async function gatherEvidence(
   state: ReplaceState,
   access: ClusterAccess,
@@ -109,14 +109,15 @@ export async function gatherEvidence(
   const { view } = state;
   const { signal } = context;
   const log = symptomsOfLog(subjectOf(state).old === undefined ? [] : ((await manager?.log(signal)) ?? []));
-  // The start of the member reports a configuration that cannot be read.
+  // An unreadable configuration is reported when the member is started.
   const managed = await manager?.config(signal).catch(() => undefined);
   const obstacles = manager === undefined || place === undefined ? [] : await obstaclesTo(place, manager, signal);
   const bytes = Math.max(0, ...view.members.map(({ status }) => status?.dbSize ?? 0));
-  // For a disk that cannot be read, `obstacles` says more.
+  // For an unreadable disk, `obstacles` has more detail.
   const notAnew = place === undefined ? undefined : await whyNotAnew(place, bytes, signal).catch(() => undefined);
   const known = { log, managed, obstacles, notAnew };
-  // Wrong data shows no other sign. But each hash holds its member up, so a member that is broken anyway is not compared.
+  // Wrong data has no other symptom. But HashKV blocks writes on each member, so the comparison is skipped if the
+  // member is broken anyway.
   const { old } = subjectOf(state);
   const seemsWell = old !== undefined && symptomsOf(old, state, { log, differing: undefined }).length === 0;
   if (!seemsWell && !view.alarms.some(({ type }) => type === 'CORRUPT')) return { ...known, differing: undefined };

@@ -20,7 +20,7 @@ import type { ReplaceNote, ReplaceState } from './types.ts';
 
 const member = (number: number, told: Told = {}): Member => seen(BigInt(number), told);
 const down = (number: number): Member => member(number, { is: 'down' });
-/** The new member in the list right after its addition in place of m3. */
+/** The new member as it is listed right after it was added in place of m3. */
 const added = (told: Told = {}): Member => member(13, { peerUrls: ['http://10.0.0.3:2380'], learner: true, is: 'unstarted', ...told });
 const stray: Stray = {
   endpoint: 'http://10.0.0.3:2379',
@@ -74,19 +74,19 @@ describe('the next step', () => {
   const noted = (members: readonly Member[], changes: Partial<ReplaceState> = {}): string | undefined =>
     nextStep(state(members, { note: NOTE, ...changes }))?.kind;
 
-  test('is the removal of what is listed, and of a leader only after it has handed over', () => {
+  test('is to remove the listed member, after a leadership transfer if it is the leader', () => {
     expect(nextStep(state([...TWO, down(3)]))).toMatchObject({ kind: 'remove', member: { id: 3n } });
     const leading = [member(1, { lag: 9n }), member(2), member(3)];
     expect(nextStep(state(leading, {}, { leader: 3n }))).toMatchObject({ kind: 'move-leader', from: { id: 3n }, to: { id: 2n } });
-    // If no member can take over, the removal ends the leadership too.
+    // If no member can take over, the leader is removed without a transfer.
     expect(nextStep(state([down(1), down(2), member(3)], {}, { leader: 3n }))?.kind).toBe('remove');
   });
 
-  test('is nothing for a member that nobody knows', () => {
+  test('is undefined for an unknown member', () => {
     expect(nextStep(state(TWO, { name: 'm9' }))).toBeUndefined();
   });
 
-  test('stops what still runs before old data moves, and adds the member only then', () => {
+  test('is to stop a running process, then to move the old data, and only then to add the member', () => {
     const open = { peerPort: 'open', managed: undefined } as const;
     expect(noted(TWO, { data: known(3n), process: open })).toBe('stop');
     expect(noted(TWO, { data: { ...known(3n), usedBy: 'process 7 (etcd)' } })).toBe('stop');
@@ -95,14 +95,14 @@ describe('the next step', () => {
     expect(noted(TWO, { data: DATA })).toBe('add');
   });
 
-  test('on another machine rests on what can be seen from here, and on somebody who says so', () => {
+  test("on another host depends on the peer port and on the operator's confirmation", () => {
     expect(noted(TWO, { process: { peerPort: 'open', managed: undefined } })).toBe('stop');
     expect(noted(TWO)).toBe('move-data');
     expect(noted(TWO, { process: { peerPort: 'unknown', managed: undefined } })).toBe('move-data');
     expect(noted(TWO, { dataMoved: true })).toBe('add');
   });
 
-  test('adds at the addresses that the note, or somebody, tells', () => {
+  test('is to add the member with the peer URLs from the record or from --peer-urls', () => {
     expect(nextStep(state(TWO, { note: NOTE, dataMoved: true }))).toMatchObject({
       kind: 'add',
       peerUrls: ['http://10.0.0.3:2380'],
@@ -111,7 +111,7 @@ describe('the next step', () => {
     expect(nextStep(state(TWO, { peerUrls: ['http://new:2380'], dataMoved: true }))).toMatchObject({ peerUrls: ['http://new:2380'] });
   });
 
-  test('of what was added is its start, unless old data or another cluster is in its place', () => {
+  test('is to start the added member, unless old data or a different cluster is in the way', () => {
     const list = [...TWO, added()];
     expect(noted(list)).toBe('start');
     expect(noted(list, { data: DATA })).toBe('start');
@@ -121,20 +121,20 @@ describe('the next step', () => {
     expect(noted(list, { data: known(3n), process: { peerPort: 'open', managed: undefined } })).toBe('stop');
     const unreadable: DataState = { ...DATA, data: 'present', identity: { kind: 'unknown', reason: 'cut' } };
     expect(noted(list, { data: unreadable })).toBe('move-data');
-    // It may have begun just now.
+    // The process may have only just started.
     expect(noted(list, { data: { ...unreadable, usedBy: 'process 7 (etcd)' } })).toBe('start');
     expect(nextStep(state(list, { note: NOTE }, { strays: [stray] }))?.kind).toBe('stop');
   });
 
-  test('is found without a note by the addresses that were given', () => {
+  test('is derived from --peer-urls if there is no record', () => {
     expect(nextStep(state([...TWO, added()], { peerUrls: ['http://10.0.0.3:2380'] }))?.kind).toBe('start');
     const learner = member(13, { name: 'm3', peerUrls: ['http://10.0.0.3:2380'], learner: true });
     expect(nextStep(state([...TWO, learner], { peerUrls: ['http://10.0.0.3:2380'] }))?.kind).toBe('promote');
-    // Without either, it is a member like any other.
+    // Without a record or --peer-urls, it is an ordinary member.
     expect(nextStep(state([...TWO, learner]))?.kind).toBe('remove');
   });
 
-  test('after its start is to catch up, to vote, to be compared, and then nothing', () => {
+  test('after the start is to catch up, then to promote, then to compare hashes, and then done', () => {
     const fresh = (told: Told): Member => added({ name: 'm3', is: 'healthy', ...told });
     expect(noted([...TWO, fresh({ lag: 5_000n })])).toBe('catch-up');
     expect(noted([...TWO, fresh({ is: 'down' })])).toBe('catch-up');
@@ -146,9 +146,9 @@ describe('the next step', () => {
   });
 });
 
-describe('a note', () => {
+describe('a replacement record', () => {
   const at = Date.parse('2026-11-23T01:00:00Z');
-  test('counts for its cluster and its member, and for a week', () => {
+  test('is valid only for its cluster and member, and for a week', () => {
     expect(validNote(NOTE, 'm3', CLUSTER, at)).toBe(NOTE);
     expect(validNote(NOTE, '3', CLUSTER, at)).toBe(NOTE);
     expect(validNote(NOTE, 'm2', CLUSTER, at)).toBeUndefined();
@@ -157,7 +157,7 @@ describe('a note', () => {
     expect(validNote(undefined, 'm3', CLUSTER, at)).toBeUndefined();
   });
 
-  test('tells the name of what was given by id', () => {
+  test('provides the name of a member that was given by ID', () => {
     expect(nameOf(state(TWO, { name: '3', note: NOTE }))).toBe('m3');
     expect(nameOf(state([...TWO, down(3)], { name: '3' }))).toBe('m3');
     expect(nameOf(state(TWO, { name: 'm9' }))).toBe('m9');
@@ -165,7 +165,7 @@ describe('a note', () => {
   });
 });
 
-describe('as whom it comes back', () => {
+describe('the role of the new member', () => {
   test.each([
     [['3.6.16', '3.6.16'], 2, 'learner'],
     [['3.5.19', '3.5.35'], 2, 'voter'],
@@ -177,7 +177,7 @@ describe('as whom it comes back', () => {
     [['3.4.15'], 1, 'voter'],
     [['3.4.23'], 1, 'learner'],
     [['not a version'], 1, 'learner'],
-  ] as const)('beside members of %j, %i of them voters, is a %s', (versions, left, as) => {
+  ] as const)('with members of versions %j, %i of them voters, is %s', (versions, left, as) => {
     const joining = joiningFor(
       Array.from({ length: left }, (_, index) => {
         const version = versions[index];
@@ -185,7 +185,7 @@ describe('as whom it comes back', () => {
       }),
     );
     expect(joining.as).toBe(as);
-    // A warning tells the danger that is left.
+    // A warning reports the remaining risk.
     expect(joining.warning !== undefined).toBe(left === 1 && /^3\.(5\.19|4\.15)/.test(versions[0]));
   });
 });
@@ -209,7 +209,7 @@ describe('the rules', () => {
     initialClusterState: 'new',
   });
 
-  test('warn of an initial-cluster that is not the list of members, and of nothing that is changed here', () => {
+  test('warn about an initial-cluster that differs from the member list, but not about settings that the command changes', () => {
     const verdict = (managed: StartConfig, one = state([...TWO, down(3)])): string | undefined =>
       replaceGates(one, { healthy: false, degraded: false, evidence: { ...EVIDENCE, managed } }).find(
         ({ rule }) => rule === 'start-settings',
@@ -220,7 +220,7 @@ describe('the rules', () => {
     expect(verdict(unit('m9'), state(TWO, { name: 'm9' }))).toBeUndefined();
   });
 
-  test('keep a member whose process this command cannot stop, or whose data it cannot move', () => {
+  test('refuse if this command cannot stop the process or move the data', () => {
     const managed = (usedBy?: string, obstacles: readonly string[] = []): string[] =>
       refusals(state([...TWO, down(3)], { data: { ...DATA, usedBy }, process: { peerPort: 'silent', managed: 'stopped' } }), {
         evidence: { obstacles },
@@ -228,57 +228,57 @@ describe('the rules', () => {
     expect(managed()).toEqual([]);
     expect(managed('process 7 (etcd) has /x/db open')).toEqual(['out-of-reach']);
     expect(managed(undefined, ['/x cannot be moved (EROFS)'])).toEqual(['out-of-reach']);
-    // On a full disk, the new data would not fit beside the old, even if a person moves that.
+    // On a full disk, the new data would not fit next to the old data, even if an operator moves it.
     const notAnew = { message: 'the disk is full', hint: '' };
     expect(refusals(state([...TWO, down(3)], { data: DATA }), { evidence: { notAnew } })).toEqual(['out-of-reach']);
-    // An operator stops it and moves the data.
+    // An operator stops the process and moves the data.
     expect(refusals(state([...TWO, down(3)], { data: { ...DATA, usedBy: 'process 7' } }))).toEqual([]);
-    // After the removal, the command must go on.
+    // After the removal, the command must continue.
     const removed = state(TWO, { note: NOTE, data: { ...DATA, usedBy: 'process 7' }, process: { peerPort: 'silent', managed: 'stopped' } });
     expect(refusals(removed)).toEqual([]);
   });
 
-  test('let one broken member of three go, and a healthy one only on request', () => {
+  test('allow replacing one broken member of three, and a healthy member only with --healthy', () => {
     expect(refusals(state([...TWO, down(3)]))).toEqual([]);
     expect(refusals(state([...TWO, member(3)]))).toEqual(['not-broken']);
     expect(refusals(state([...TWO, member(3)]), { healthy: true })).toEqual([]);
   });
 
-  test('warn when nothing but silence speaks against it: it may only be stopped', () => {
+  test('warn if the only symptom is that the member is unreachable, because it may merely be stopped', () => {
     const verdict = (one: ReplaceState): string | undefined =>
       replaceGates(one, { healthy: false, degraded: false, evidence: EVIDENCE }).find(({ rule }) => rule === 'not-broken')?.verdict;
     expect(verdict(state([...TWO, down(3)]))).toBe('warned');
     expect(verdict(state([...TWO, down(3)], { data: DATA }))).toBe('passed');
   });
 
-  test('refuse what would lose the majority, or has lost it', () => {
+  test('refuse if quorum is lost or would be lost', () => {
     expect(refusals(state([member(1), down(2), down(3)]))).toEqual(['no-quorum', 'member-down', 'quorum-after']);
     expect(refusals(state([member(3)], {}), { healthy: true })).toEqual(['quorum-after']);
     expect(waysOut({ cluster: 'prod' })).toMatch(/restore --latest --plan --cluster prod.*newest data/);
   });
 
-  test('refuse a second broken member, and let one of five go on request', () => {
+  test('refuse if a second member is broken, unless --degraded is given and a majority remains', () => {
     const five = [member(1), member(2), member(4), down(5), down(3)];
     expect(refusals(state(five))).toEqual(['member-down']);
     expect(refusals(state(five), { degraded: true })).toEqual([]);
     expect(refusals(state([member(1), member(2), down(4), down(5), down(3)]), { degraded: true })).toEqual(['no-quorum', 'quorum-after']);
   });
 
-  test('refuse while another change is under way', () => {
+  test('refuse while another change is in progress', () => {
     expect(refusals(state([...TWO, down(3), added({ peerUrls: ['http://10.0.0.4:2380'] })]))).toEqual(['change-under-way']);
     expect(refusals(state([...TWO, down(3), member(4, { learner: true })]))).toEqual(['change-under-way']);
-    // What was added in its place is no other one.
+    // The member that was added as the replacement does not count as another change.
     expect(refusals(state([...TWO, added()], { note: NOTE }))).toEqual([]);
   });
 
-  test('refuse a name that is nobody, or several', () => {
+  test('refuse a name that matches no member, or several members', () => {
     expect(refusals(state(TWO, { name: 'm9' }))).toEqual(['unknown-member']);
-    // The broken m3 counts as another member then, and must not lead to --degraded.
+    // The broken m3 then counts as another member, which must not lead to a hint about --degraded.
     expect(refusals(state([...TWO, down(3)], { name: 'M3' }))).toEqual(['unknown-member']);
     expect(refusals(state([...TWO, down(3), member(4, { name: 'm3' })]))).toContain('name-ambiguous');
   });
 
-  test('refuse while another one is the corrupt one, by its alarm or by the hashes', () => {
+  test('refuse if the alarm or the hashes show that a different member is corrupt', () => {
     const armed = (memberId: bigint): ReplaceState => state([...TWO, member(3)], {}, { alarms: [{ type: 'CORRUPT', memberId }] });
     expect(refusals(armed(2n))).toEqual(['not-broken', 'corrupt-elsewhere']);
     expect(refusals(armed(3n))).toEqual([]);
@@ -289,21 +289,21 @@ describe('the rules', () => {
   test('refuse the data directory, the unit or the static pod of another member', () => {
     expect(refusals(state([...TWO, down(3)], { data: known(2n) }))).toEqual(['wrong-data']);
     expect(refusals(state([...TWO, down(3)], { data: known(3n) }))).toEqual([]);
-    // The same id in another cluster is somebody else.
+    // The same ID in a different cluster is a different member.
     expect(refusals(state([...TWO, down(3)], { data: known(2n, 0xc2n) }))).toEqual([]);
     expect(refusals(state([...TWO, down(3)]), { evidence: { managed: unit('m2') } })).toEqual(['wrong-data']);
     expect(refusals(state([...TWO, down(3)]), { evidence: { managed: unit('m3') } })).toEqual([]);
   });
 
-  test('refuse the data directory of another cluster on this machine', () => {
+  test('refuse the data directory of a different cluster on this host', () => {
     const other = known(3n, 0xc2n);
-    // A member that works has its data elsewhere, so this is no sign that it is broken.
+    // A working member has its data elsewhere, so this is no sign that it is broken.
     expect(refusals(state([...TWO, member(3)], { data: other }))).toEqual(['wrong-data', 'not-broken']);
     expect(refusals(state([...TWO, member(3)], { data: other }), { healthy: true })).toEqual(['wrong-data']);
     const used = (peerPort: ReplaceState['process']['peerPort']): string[] =>
       refusals(state([...TWO, down(3)], { data: { ...other, usedBy: 'process 7 (etcd)' }, process: { peerPort, managed: undefined } }));
     expect(used('silent')).toEqual(['wrong-data']);
-    // It was started as a new cluster, at its own address.
+    // The member was started as a new cluster, at its own address.
     expect(used('open')).toEqual([]);
   });
 });
@@ -329,7 +329,7 @@ describe('the diagnosis', () => {
   ): string[] =>
     symptomsOf(one, { view: sightOf(TWO, view), data }, { log: [], differing: undefined, ...evidence }).map(({ code }) => code);
 
-  test('tells a member that is down from one that runs and takes part in nothing, and from another cluster', () => {
+  test('distinguishes a member that is down from one that runs but serves no reads, and from a different cluster', () => {
     expect(find(member(3), {})).toEqual([]);
     expect(find(down(3), {})).toEqual(['down']);
     expect(find(member(3, { is: 'deaf' }), {})).toEqual(['not-answering']);
@@ -337,19 +337,19 @@ describe('the diagnosis', () => {
     expect(find(down(3), { data: known(3n, 0xc2n) })).toEqual(['down', 'other-cluster']);
   });
 
-  test('tells what its files show', () => {
+  test('reports what the data directory shows', () => {
     expect(find(down(3), { data: DATA })).toEqual(['down', 'disk-gone']);
     expect(find(down(3), { data: { ...DATA, exists: false } })).toEqual(['down', 'disk-gone']);
     expect(find(down(3), { data: { ...known(3n), damage: ['gone'] } })).toEqual(['down', 'damaged-db']);
   });
 
-  test('believes a log of damage only of a member that does not run', () => {
+  test('trusts damage in the log only if the member is not running', () => {
     const log = [{ code: 'damaged-wal', message: 'x' }] as const;
     expect(find(down(3), { log })).toEqual(['down', 'damaged-wal']);
     expect(find(member(3), { log })).toEqual([]);
   });
 
-  test('tells what alarm and hashes say, each once', () => {
+  test('reports the alarm and the hash mismatch once each', () => {
     const alarms = [{ type: 'CORRUPT', memberId: 3n }] as const;
     expect(find(member(3), { log: [{ code: 'corrupt', message: 'x' }], differing: [3n] }, { alarms })).toEqual([
       'corrupt',
@@ -377,17 +377,17 @@ describe('the diagnosis', () => {
     ['removed', '{"level":"error","msg":"server error","error":"the member has been permanently removed from the cluster"}'],
     ['corrupt', 'etcdserver: alarm:CORRUPT raised'],
     ['disk-full', '{"level":"fatal","msg":"failed to save Raft hard state and entries","error":"write /wal: no space left on device"}'],
-  ])('reads %s in the log', (code, line) => {
+  ])('detects %s in the log', (code, line) => {
     expect(symptomsOfLog([line, line, 'nothing of note']).map((one) => one.code)).toEqual([code]);
-    // What was before its last start may be mended.
+    // A fault from before the last start may have been fixed.
     expect(symptomsOfLog([line, '{"level":"info","msg":"starting an etcd server","etcd-version":"3.6.16"}', 'serving'])).toEqual([]);
   });
 });
 
-describe('the plan in words', () => {
+describe('the plan', () => {
   const setting = { access: { endpoints: ['http://10.0.0.1:2379'] }, manager: undefined, dataDir: undefined };
 
-  test('says what this does and what the operator does, with the commands', () => {
+  test('lists the steps of etcd-warden and of the operator, with their commands', () => {
     const steps = plannedSteps(state([...TWO, down(3)]), setting);
     expect(steps.map(({ step, by }) => `${step} ${by}`)).toEqual([
       'remove etcd-warden',
@@ -415,7 +415,7 @@ describe('the plan in words', () => {
     expect(plannedSteps(state([...TWO, down(3)], { data: DATA }), managed).every(({ by }) => by === 'etcd-warden')).toBe(true);
   });
 
-  test('begins where the cluster is, and leaves out what does not come', () => {
+  test('starts from the current state, and omits steps that do not apply', () => {
     const kinds = (one: ReplaceState): string[] => plannedSteps(one, setting).map(({ step }) => step);
     expect(kinds(state([...TWO, added()], { note: NOTE }))).toEqual(['start', 'catch-up', 'promote', 'check']);
     const old = [member(1, { version: '3.5.10' }), member(2)];
@@ -424,7 +424,7 @@ describe('the plan in words', () => {
     expect(kinds(state(TWO, { name: 'm9' }))).toEqual([]);
   });
 
-  test('for RKE2 and k3s are their own procedure, and no addition', () => {
+  test('for RKE2 and k3s is their own procedure, without `member add`', () => {
     const commands = (rancher: typeof RKE2): string[] => rancherReplacement(rancher, 'node-a-1a2b3c4d').flatMap((step) => step.commands);
     for (const rancher of [RKE2, K3S]) {
       expect(commands(rancher)).toContain(`${rancher.kubectl} delete node node-a`);

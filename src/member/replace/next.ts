@@ -1,6 +1,6 @@
 /**
- * Derives the next step of a replacement only from what is observed, so that an interrupted run
- * continues where the cluster is.
+ * Derives the next step of a replacement solely from observed state, so that an interrupted run resumes from the actual
+ * state of the cluster.
  */
 import type { Member } from '../../etcd/types.ts';
 import { joiningFor, type Joining } from '../joining.ts';
@@ -13,7 +13,7 @@ export function nextStep(state: ReplaceState): Step | undefined {
   const subject = subjectOf(state);
   const { old, fresh, peerUrls } = subject;
   if (old !== undefined) {
-    // As long as the old member is listed, it counts for the majority.
+    // As long as the old member is listed, it counts toward quorum.
     const to = state.view.leader === old.id ? successorIn(state.view, old) : undefined;
     return to === undefined ? { kind: 'remove', member: old } : { kind: 'move-leader', from: old, to };
   }
@@ -29,15 +29,12 @@ export function joiningOf({ view }: Pick<ReplaceState, 'view'>, { old, fresh, le
   return joiningFor(view.members.filter((member) => member !== old && member !== fresh));
 }
 
-/**
- * A new member counts from its addition, so the old process must be stopped and the old data moved
- * away before.
- */
+/** A new member counts as soon as it is added, so the old process must be stopped and the old data moved aside first. */
 function stepBeforeAddition(peerUrls: readonly string[], subject: Subject, state: ReplaceState): Step {
   const { process, data, dataMoved } = state;
   if (runs(state)) return { kind: 'stop' };
   if (data?.data === 'present') return { kind: 'move-data' };
-  // The data is on another machine, where only the operator can see it.
+  // The data is on another host, where only the operator can inspect it.
   if (data === undefined && !dataMoved) return { kind: process.peerPort === 'open' ? 'stop' : 'move-data' };
   return { kind: 'add', peerUrls, as: joiningOf(state, subject).as };
 }
@@ -45,7 +42,7 @@ function stepBeforeAddition(peerUrls: readonly string[], subject: Subject, state
 function stepBeforeStart(fresh: Member, { clientUrls }: Subject, state: ReplaceState): Step {
   const { data, view } = state;
   if (data?.data === 'present' && !belongsTo(fresh, state)) return { kind: runs(state) ? 'stop' : 'move-data' };
-  // It was started with old data, or as a new cluster.
+  // The member was started with old data, or as a new cluster.
   const astray = view.strays.some(({ endpoint }) => clientUrls.includes(endpoint));
   return data === undefined && astray ? { kind: 'stop', astray } : { kind: 'start', member: fresh };
 }

@@ -46,7 +46,7 @@ function store(member = 'm3', stateDir = folder): NoteStore {
   });
 }
 
-test('a note comes back as it was, with all 64 bits of its ids', () => {
+test('a record round-trips with all 64 bits of its IDs', () => {
   expect(decodeNote(encodeNote(NOTE))).toEqual(NOTE);
 });
 
@@ -59,11 +59,11 @@ test.each([
   encodeNote(NOTE).replace('fedc', 'xyz'),
   encodeNote(NOTE).replace('2026', 'x'),
   ' '.repeat(20_000),
-])('what is no note is none: %#', (text) => {
+])('an invalid record decodes to undefined: %#', (text) => {
   expect(decodeNote(text)).toBeUndefined();
 });
 
-test('it lies in etcd and in the state folder, and either is enough', async () => {
+test('the record is stored in etcd and in the state directory, and either copy is sufficient', async () => {
   expect(await store().read(signal)).toBeUndefined();
   expect(await store().write(NOTE, signal)).toEqual(['etcd', 'state']);
   expect([...keys.keys()]).toEqual(['/etcd-warden/replace/main']);
@@ -72,20 +72,20 @@ test('it lies in etcd and in the state folder, and either is enough', async () =
   expect(await store().read(signal)).toEqual(NOTE);
 });
 
-test('while etcd refuses every put, the state folder has it', async () => {
+test('while etcd rejects every put, the record is stored in the state directory', async () => {
   refusing = true;
   expect(await store().write(NOTE, signal)).toEqual(['state']);
   expect(await store().read(signal)).toEqual(NOTE);
   expect(await store('m2').read(signal)).toBeUndefined();
 });
 
-test('one about another member is not taken for this one, and the id will do for the name', async () => {
+test('the record of a different member is ignored, and the ID works in place of the name', async () => {
   await store().write(NOTE, signal);
   expect(await store('m2').read(signal)).toBeUndefined();
   expect(await store('8000000000000001').read(signal)).toEqual(NOTE);
 });
 
-test('cleared it is gone from both, and nothing is written where nothing was', async () => {
+test('clearing removes both copies, and writes nothing if there was no record', async () => {
   await store().clear(signal);
   expect(keys.size).toBe(0);
   await store().write(NOTE, signal);

@@ -1,7 +1,7 @@
 /**
- * The note about a replacement that is under way. It is written to etcd, so that other machines
- * find it, and to the state folder, because CORRUPT and NOSPACE refuse writes exactly when a member
- * must be replaced. Without a note, --peer-urls is needed to continue.
+ * Stores the record of a replacement in progress. It is written to etcd, so that other hosts can find it, and to the
+ * state directory, because CORRUPT and NOSPACE block writes exactly when a member must be replaced. Without a record,
+ * --peer-urls is required to continue.
  */
 import { createHash } from 'node:crypto';
 import { readFile, rm } from 'node:fs/promises';
@@ -14,7 +14,7 @@ import { replaceSmallFile } from '../../store/local/small-file.ts';
 import type { ReplaceNote } from './types.ts';
 
 export interface NoteStore {
-  /** Returns the newer one. */
+  /** Returns the newer of the two copies. */
   read(signal: AbortSignal): Promise<ReplaceNote | undefined>;
   /** @returns where it was written */
   write(note: ReplaceNote, signal: AbortSignal): Promise<readonly ('etcd' | 'state')[]>;
@@ -34,9 +34,9 @@ export interface NoteOptions {
 }
 
 export function openNote({ upkeep, keyPrefix, stateDir, cluster, member, logger }: NoteOptions): NoteStore {
-  // One key for each cluster, because only one member is replaced at a time, by its name or its id.
+  // There is one key per cluster, because only one member is replaced at a time, whether it is given by name or by ID.
   const key = `${keyPrefix.replace(/\/+$/, '')}/replace/${cluster}`;
-  // A hash, because the name of a member may contain any character.
+  // The file name uses a hash, because a member name may contain any character.
   const path = join(stateDir, 'replace', `${cluster}-${createHash('sha256').update(member).digest('hex').slice(0, 12)}.json`);
 
   async function quietly<T>(what: string, signal: AbortSignal, work: () => Promise<T>): Promise<T | undefined> {
@@ -53,8 +53,8 @@ export function openNote({ upkeep, keyPrefix, stateDir, cluster, member, logger 
   return {
     async read(signal) {
       const [there, here] = await Promise.all([
-        quietly('the note in etcd cannot be read', signal, () => upkeep.readKey(key, soon(signal))),
-        quietly('there is no note in the state folder', signal, () => readFile(path, 'utf8')),
+        quietly('cannot read the replacement record from etcd', signal, () => upkeep.readKey(key, soon(signal))),
+        quietly('no replacement record in the state directory', signal, () => readFile(path, 'utf8')),
       ]);
       const notes = [there, here].flatMap((text) => (text === undefined ? [] : (decodeNote(text) ?? [])));
       return notes
@@ -63,20 +63,20 @@ export function openNote({ upkeep, keyPrefix, stateDir, cluster, member, logger 
     },
     async write(note, signal) {
       const text = encodeNote(note);
-      const file = await quietly('the note cannot be written to the state folder', signal, async () => {
+      const file = await quietly('cannot write the replacement record to the state directory', signal, async () => {
         await replaceSmallFile(path, text, { synced: true });
         return 'state' as const;
       });
-      const inEtcd = await quietly('the note cannot be written to etcd', signal, async () => {
+      const inEtcd = await quietly('cannot write the replacement record to etcd', signal, async () => {
         await upkeep.writeKey(key, text, soon(signal));
         return 'etcd' as const;
       });
       return [inEtcd, file].filter((one) => one !== undefined);
     },
     async clear(signal) {
-      await quietly('the note in the state folder cannot be removed', signal, () => rm(path, { force: true }));
-      // Writes an empty note, because the user may lack the right to delete.
-      await quietly('the note in etcd cannot be cleared', signal, async () => {
+      await quietly('cannot remove the replacement record from the state directory', signal, () => rm(path, { force: true }));
+      // Writes an empty record, because the etcd user may lack permission to delete.
+      await quietly('cannot clear the replacement record in etcd', signal, async () => {
         const there = await upkeep.readKey(key, soon(signal));
         if (there !== undefined && decodeNote(there) !== undefined) await upkeep.writeKey(key, '{}', soon(signal));
       });

@@ -1,4 +1,4 @@
-/** The command `member replace`. */
+/** Implements `member replace`. */
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { accessOf, accessThrough } from '../../etcd/access.ts';
@@ -31,17 +31,17 @@ import type { ReplaceState, Symptom } from './types.ts';
 
 export interface ReplaceRequest {
   readonly cluster: string;
-  /** Name or hex id. */
+  /** A name or hex ID. */
   readonly member: string;
-  /** Needed when the member was removed already. */
+  /** Required if the member has already been removed. */
   readonly peerUrls: readonly string[] | undefined;
-  /** Undefined = on another machine. */
+  /** Undefined if the data is on another host. */
   readonly place: DataPlace | undefined;
   readonly managedBy: { readonly unit: string; readonly environmentFile: string | undefined } | { readonly staticPod: string } | undefined;
   readonly healthy: boolean;
   readonly degraded: boolean;
   readonly dataMoved: boolean;
-  /** Default: an hour. */
+  /** Defaults to one hour. */
   readonly waitMs: number | undefined;
   readonly platform: Platform | undefined;
 }
@@ -55,14 +55,14 @@ export interface ReplacePreview {
   readonly steps: readonly PlannedStep[];
   /** Set on RKE2 and k3s, which replace members themselves. */
   readonly managedBy: { readonly platform: Platform; readonly reason: string; readonly procedure: readonly Step[] } | undefined;
-  /** An earlier run has begun the replacement. */
+  /** An earlier run has started the replacement. */
   readonly underWay: boolean;
   readonly notes: readonly string[];
 }
 
 export interface ReplaceTask {
   readonly preview: ReplacePreview;
-  /** @throws WardenError the error of a step; the same request continues from there */
+  /** @throws WardenError the error of a step; the same request resumes from that step */
   run(events: ReplaceEvents): Promise<Replaced>;
   close(): Promise<void>;
 }
@@ -74,9 +74,9 @@ export interface ReplaceEvents extends Pick<StepContext, 'tell' | 'ask'> {
 const PACE: Pace = { pollMs: 1_000, waitMs: 60 * 60_000, stopMs: 150_000 };
 
 /**
- * Looks, and changes nothing.
- * @param options for tests
- * @throws WardenError `usage`, `cluster-ids-disagree`, and why no member answers
+ * Probes the cluster without changing anything.
+ * @param options overrides for tests
+ * @throws WardenError `usage`, `cluster-ids-disagree`, or the connection error if no member responds
  */
 export async function openReplace(
   request: ReplaceRequest,
@@ -93,7 +93,7 @@ export async function openReplace(
   const seen = await look(signal).catch(async (error: unknown) => {
     throw await withOwnFiles(asError(error), request, signal);
   });
-  // Note and lock use only the healthy members: a damaged database gives wrong answers.
+  // The record and the lock use only healthy members, because a damaged database returns wrong results.
   const staying = accessThrough(access, healthyEndpoints(seen, access));
   const { clusterId } = seen.view;
   const upkeep = openUpkeep(staying, { keyPrefix, clusterId });
@@ -103,7 +103,7 @@ export async function openReplace(
     upkeep.close();
     await coordination?.close();
   };
-  // Only for single steps: an operator may need hours to start a member, and backups continue meanwhile.
+  // The lock is held only for single steps: an operator may need hours to start a member, and backups continue in the meantime.
   const lock: StepContext['lock'] = (purpose, work) =>
     withClusterLock(coordination, { work: 'memberReplace', purpose, keyPrefix, logger, progress: context.progress }, signal, work);
   try {
@@ -165,21 +165,18 @@ export async function openReplace(
   }
 }
 
-/**
- * On the machine of the broken member, often only its own address is known. Its files may show what
- * is wrong.
- */
+/** On the host of the broken member, often only its own endpoint is known. Its files may show what is wrong. */
 async function withOwnFiles(failure: Error, { member, place }: ReplaceRequest, signal: AbortSignal): Promise<Error> {
   if (signal.aborted || !(failure instanceof WardenError) || !['unreachable', 'timeout'].includes(failure.code)) return failure;
   const data = place === undefined ? undefined : await lookAtData(place, signal).catch(asError);
   const found = data === undefined ? [] : data instanceof Error ? [data.message] : data.data === 'none' ? [withoutData(data)] : data.damage;
   return new WardenError(failure.code, [failure.message, ...found].join('; '), {
-    hint: `name a healthy member with --endpoints, not ${member} itself: the others remove it and add it again`,
+    hint: `specify a healthy member with --endpoints, not ${member} itself: the other members remove it and add it again`,
     cause: failure,
   });
 }
 
-/** The plan names the member on lines that people read and run. */
+/** The plan contains the member name in lines that operators read and run. */
 function refuseControls(state: ReplaceState): void {
   const { old, fresh } = subjectOf(state);
   const name = nameOf(state);
@@ -187,9 +184,9 @@ function refuseControls(state: ReplaceState): void {
   const id = (old ?? fresh)?.id;
   throw new WardenError(
     'refused',
-    `the member name ${JSON.stringify(name)} contains control characters, which could make a line of its own in the plan`,
+    `the member name ${JSON.stringify(name)} contains control characters, which could inject a line into the plan`,
     {
-      hint: `remove the member by its id, and add it with another name: ${command('etcd-warden', 'member', 'remove', id === undefined ? 'ID' : hex(id))}`,
+      hint: `remove the member by its ID, and add it with a different name: ${command('etcd-warden', 'member', 'remove', id === undefined ? 'ID' : hex(id))}`,
     },
   );
 }
@@ -205,7 +202,7 @@ function healthyEndpoints(state: ReplaceState, access: ClusterAccess): readonly 
   return found.length === 0 ? access.endpoints : found;
 }
 
-/** Only people can know whether the remaining data is right, so etcd-warden never disarms CORRUPT. */
+/** Only an operator can know whether the remaining data is correct, so etcd-warden never disarms CORRUPT. */
 function alarmRemarks(state: ReplaceState, oldId: bigint | undefined, access: ClusterAccess): string[] {
   const { alarms, members } = state.view;
   const gone = alarms.filter(({ memberId: id }) => id === oldId || !members.some((member) => member.id === id));
@@ -213,11 +210,11 @@ function alarmRemarks(state: ReplaceState, oldId: bigint | undefined, access: Cl
   return [
     ...(gone.some(({ type }) => type === 'CORRUPT')
       ? [
-          `warning: CORRUPT of the removed member is still armed, so etcd refuses writes. All members have the same hash now. If you know that their data is right: ${disarm}. If it is wrong, clients would read wrong data`,
+          `warning: the CORRUPT alarm of the removed member is still active, so etcd rejects writes. All members now have the same hash. If you know that their data is correct: ${disarm}. If it is not, clients would read wrong data`,
         ]
       : []),
     ...(gone.some(({ type, memberId }) => type === 'NOSPACE' && memberId !== 0n)
-      ? ['warning: NOSPACE of the removed member is still armed: run `etcd-warden disarm`']
+      ? ['warning: the NOSPACE alarm of the removed member is still active: run `etcd-warden disarm`']
       : []),
   ];
 }

@@ -1,4 +1,4 @@
-/** Replaces a member: looks, derives the next step, carries it out, and looks again. */
+/** Replaces a member in a loop: probe, derive the next step, and execute it. */
 import { WardenError } from '../../errors.ts';
 import { stopIfRefused } from '../rules.ts';
 import { carryOut } from './actions.ts';
@@ -22,7 +22,7 @@ export interface Replaced {
 
 const MOST_REPEATS = 3;
 
-/** @throws WardenError the error of a step; the same command continues from there */
+/** @throws WardenError the error of a step; the same command resumes from that step */
 export async function runReplace(run: StepContext, onStep: (step: StepDone) => void): Promise<Replaced> {
   const { signal } = run.context;
   const steps: StepDone[] = [];
@@ -40,12 +40,12 @@ export async function runReplace(run: StepContext, onStep: (step: StepDone) => v
       await run.note.clear(signal);
       return { steps, remarks, state };
     }
-    // After the removal, the other steps only repair the cluster.
+    // After the removal, the remaining steps only repair the cluster.
     const changesList = step.kind === 'move-leader' || step.kind === 'remove' || step.kind === 'add';
     stopIfRefused(gates.filter(({ rule }) => changesList || rule === 'wrong-data'));
     if (steps.filter((one) => one.step === step.kind).length >= MOST_REPEATS)
-      throw new WardenError('surprise', `the step ${step.kind} was done ${MOST_REPEATS} times, and is due again`, {
-        hint: 'another program or person undoes it: check the member list, and what starts that etcd',
+      throw new WardenError('surprise', `the step ${step.kind} was completed ${MOST_REPEATS} times, and is due again`, {
+        hint: 'another process or operator is undoing it: check the member list, and what starts etcd on that member',
       });
     const started = performance.now();
     const told = await carryOut(step, state, run).catch((error: unknown) => {

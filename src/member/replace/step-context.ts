@@ -7,12 +7,11 @@ import type { Manager } from './local/manager.ts';
 import type { NoteStore } from './note.ts';
 import type { ReplaceNote, ReplaceState } from './types.ts';
 
-/** Milliseconds. */
 export interface Pace {
   readonly pollMs: number;
-  /** For people, and for the transfer of the data. */
+  /** The timeout for operator actions and for the data transfer. */
   readonly waitMs: number;
-  /** For the end of a stopped process. systemd itself gives up after 90 s. */
+  /** The timeout for a stopped process to exit. systemd itself gives up after 90 s. */
   readonly stopMs: number;
 }
 
@@ -20,7 +19,7 @@ export interface StepContext {
   readonly access: ClusterAccess;
   readonly look: (signal: AbortSignal) => Promise<ReplaceState>;
   readonly gates: (state: ReplaceState) => readonly MemberGate[];
-  /** Lasts for one run; the next run can observe or ask for all of it again. */
+  /** State that lasts for one run. The next run can observe or prompt for all of it again. */
   readonly memory: { note: ReplaceNote | undefined; dataMoved: boolean; checked: boolean };
   readonly manager: Manager | undefined;
   readonly place: DataPlace | undefined;

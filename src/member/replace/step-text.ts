@@ -1,4 +1,4 @@
-/** Texts about the steps of a replacement. */
+/** Descriptions of the steps of a replacement. */
 import { etcdctl } from '../../etcd/etcdctl.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
@@ -12,12 +12,12 @@ export interface PlannedStep {
   readonly step: StepKind;
   readonly by: 'etcd-warden' | 'operator';
   readonly what: string;
-  /** Undefined = there is no single command. */
+  /** Undefined if there is no single command. */
   readonly command: string | undefined;
 }
 
 export interface PlanOptions {
-  /** Of the healthy members. */
+  /** How to reach the healthy members. */
   readonly access: Pick<ClusterAccess, 'endpoints' | 'tls' | 'user'>;
   readonly manager: { readonly commands: { readonly stop: string; readonly start: string } } | undefined;
   readonly dataDir: string | undefined;
@@ -25,7 +25,7 @@ export interface PlanOptions {
 
 const ORDER: readonly StepKind[] = ['move-leader', 'remove', 'stop', 'move-data', 'add', 'start', 'catch-up', 'promote', 'check'];
 
-/** The remaining steps, as far as they are known in advance. */
+/** Returns the remaining steps, as far as they are known in advance. */
 export function plannedSteps(state: ReplaceState, options: PlanOptions): PlannedStep[] {
   const first = nextStep(state);
   if (first === undefined || first.kind === 'done') return [];
@@ -50,26 +50,26 @@ function textOf(
   const name = nameOf(state);
   switch (kind) {
     case 'move-leader': {
-      if (first.kind !== 'move-leader') return ['move the leadership to another voter', undefined];
+      if (first.kind !== 'move-leader') return ['transfer leadership to another voter', undefined];
       const { from, to } = first;
       return [
-        `move the leadership from ${name} to ${labelOf(to)}`,
+        `transfer leadership from ${name} to ${labelOf(to)}`,
         etcdctl({ ...access, endpoints: [from.endpoint ?? ''] }, 'move-leader', hex(to.id)),
       ];
     }
     case 'remove':
       return [
-        `remove ${name} from the cluster, so that it no longer counts for the majority`,
+        `remove ${name} from the cluster, so that it no longer counts toward quorum`,
         old && etcdctl(access, 'member', 'remove', hex(old.id)),
       ];
     case 'stop':
       return manager === undefined
-        ? [`stop the etcd of ${name} on its machine, so that nothing starts it again`, undefined]
-        : ['stop its etcd, and wait until the process has ended', manager.commands.stop];
+        ? [`stop etcd on the host of ${name}, and make sure that nothing restarts it`, undefined]
+        : ['stop etcd, and wait until the process has exited', manager.commands.stop];
     case 'move-data':
       return manager === undefined
-        ? ['move the old data away, with the WAL directory if that is separate; delete nothing', moveDataCommand(dataDir)]
-        : ['move the old data away; nothing is deleted', command('mv', dataDir, `${dataDir}.replaced-...`)];
+        ? ['move the old data aside, along with any separate WAL directory; do not delete anything', moveDataCommand(dataDir)]
+        : ['move the old data aside; nothing is deleted', command('mv', dataDir, `${dataDir}.replaced-...`)];
     case 'add': {
       const { as, why } = joiningOf(state, subject);
       return [
@@ -79,22 +79,22 @@ function textOf(
     }
     case 'start':
       return manager === undefined
-        ? [`start the etcd of ${name} with an empty data directory, and with the settings that are shown then`, undefined]
-        : ['set initial-cluster-state to existing, and start it', manager.commands.start];
+        ? [`start etcd on ${name} with an empty data directory and the settings that are printed at that step`, undefined]
+        : ['set initial-cluster-state to existing, and start etcd', manager.commands.start];
     case 'catch-up':
-      return ['wait until it has received all data', undefined];
+      return ['wait until the member has received all data', undefined];
     case 'promote':
-      return ['make it a voter', etcdctl(access, 'member', 'promote', fresh === undefined ? 'ID' : hex(fresh.id))];
+      return ['promote the member to a voter', etcdctl(access, 'member', 'promote', fresh === undefined ? 'ID' : hex(fresh.id))];
     case 'check':
     case 'done':
       return [
-        'compare the hashes of all members, one at a time (each applies no writes meanwhile)',
+        'compare the hashes of all members, one at a time (HashKV blocks writes on the member)',
         etcdctl(access, 'endpoint', 'hashkv', '--cluster'),
       ];
   }
 }
 
-/** Leaves the directory itself: it can be a mount point, and etcd's own user often may not create another one. */
+/** Leaves the directory itself in place: it can be a mount point, and the etcd user often may not create a new one. */
 export function moveDataCommand(dataDir: string): string {
   return moveCommand(`${dataDir}/member`);
 }
@@ -106,13 +106,13 @@ export function moveCommand(folder: string): string {
 export function doneText(step: Step, name: string): string {
   switch (step.kind) {
     case 'move-leader':
-      return `${labelOf(step.to)} leads instead of ${name}`;
+      return `leadership was transferred from ${name} to ${labelOf(step.to)}`;
     case 'remove':
       return `${name} (${hex(step.member.id)}) was removed from the cluster`;
     case 'stop':
-      return `the etcd of ${name} is stopped`;
+      return `etcd on ${name} is stopped`;
     case 'move-data':
-      return `the old data of ${name} was moved away`;
+      return `the old data of ${name} was moved aside`;
     case 'add':
       return `${name} was added as a ${step.as}`;
     case 'start':

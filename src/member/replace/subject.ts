@@ -1,23 +1,20 @@
-/**
- * Finds the entries of the member list that a replacement is about: the old member, and the new one
- * in its place.
- */
+/** Finds the member list entries that a replacement involves: the old member, and the new member that replaces it. */
 import { hex } from '../../etcd/ids.ts';
 import type { Member } from '../../etcd/types.ts';
 import type { ReplaceNote, ReplaceState } from './types.ts';
 
 export interface Subject {
   readonly old: Member | undefined;
-  /** Added in place of the old member. */
+  /** The member that was added in place of the old member. */
   readonly fresh: Member | undefined;
   /** Undefined when unknown. */
   readonly peerUrls: readonly string[] | undefined;
   readonly clientUrls: readonly string[];
-  /** The member was a learner, and stays one. */
+  /** The member was a learner, and remains a learner. */
   readonly learner: boolean;
 }
 
-/** An older note belongs to a replacement that ended in another way. */
+/** An older record belongs to a replacement that was finished some other way. */
 const NOTE_AGE_MS = 7 * 24 * 60 * 60_000;
 
 export function validNote(note: ReplaceNote | undefined, name: string, clusterId: bigint, nowMs: number): ReplaceNote | undefined {
@@ -36,8 +33,7 @@ export function subjectOf({ name, view: { members }, note, peerUrls }: Known): S
     return { old, fresh, peerUrls: addresses, clientUrls: note.clientUrls, learner: note.learner };
   }
   const listed = members.find((member) => member.name === name || hex(member.id) === name.toLowerCase());
-  // --peer-urls is given when the old member was removed already. So the member that has these
-  // addresses now is the new one.
+  // --peer-urls is given when the old member has already been removed, so the member that now has these addresses is the new member.
   const fresh = unstarted ?? (peerUrls !== undefined && listed !== undefined && shares(listed.peerUrls, peerUrls) ? listed : undefined);
   if (fresh !== undefined)
     return { old: undefined, fresh, peerUrls: peerUrls ?? fresh.peerUrls, clientUrls: fresh.clientUrls, learner: false };

@@ -2,37 +2,35 @@ import type { ClusterView, Member } from '../../etcd/types.ts';
 import type { DataState } from '../../local-data/data-dir.ts';
 
 export interface ProcessState {
-  /** The port for other members. `unknown`: it neither accepts nor refuses connections. */
+  /** The state of the peer port. `silent`: it refuses connections. `unknown`: it neither accepts nor refuses them. */
   readonly peerPort: 'open' | 'silent' | 'unknown';
-  /** Undefined = no unit or static pod was named. */
+  /** Undefined if no unit or static pod was specified. */
   readonly managed: 'running' | 'stopped' | undefined;
 }
 
-/**
- * What no longer stands in the cluster after the removal, so that an interrupted replacement can continue.
- */
+/** Records what the cluster no longer knows after the removal, so that an interrupted replacement can resume. */
 export interface ReplaceNote {
   readonly name: string;
   readonly clusterId: bigint;
   readonly oldId: bigint;
   readonly peerUrls: readonly string[];
   readonly clientUrls: readonly string[];
-  /** The member was a learner, and stays one. */
+  /** The member was a learner, and remains a learner. */
   readonly learner: boolean;
-  /** RFC 3339. */
+  /** An RFC 3339 timestamp. */
   readonly since: string;
 }
 
-/** Everything that decides the next step, observed anew before each step. */
+/** Everything that determines the next step. It is probed again before each step. */
 export interface ReplaceState {
-  /** Name or hex id. */
+  /** A name or hex ID. */
   readonly name: string;
   readonly view: ClusterView;
   readonly note: ReplaceNote | undefined;
   readonly peerUrls: readonly string[] | undefined;
   readonly data: DataState | undefined;
   readonly process: ProcessState;
-  /** The operator confirmed that the old data on another machine was moved away. */
+  /** The operator confirmed that the old data on another host was moved aside. */
   readonly dataMoved: boolean;
   /** The hashes of all members were compared after the last step. */
   readonly checked: boolean;

@@ -1,4 +1,4 @@
-/** The static pods that kubeadm really writes (test/fixtures/README.md), as a replacement reads, moves and changes them. */
+/** Tests how a replacement reads, moves and edits real kubeadm static pod manifests (test/fixtures/README.md). */
 import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -18,7 +18,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(root, { recursive: true }));
 
-/** As `diff` says what was added and what is gone. */
+/** Returns the added and removed lines, in `diff` notation. */
 function difference(before: string, after: string): string[] {
   const [left, right] = [before.split('\n'), after.split('\n')];
   return [
@@ -27,7 +27,7 @@ function difference(before: string, after: string): string[] {
   ];
 }
 
-test('the log is that of the newest pod, although an older one was started more often', async () => {
+test('the log comes from the newest pod, even if an older pod was restarted more often', async () => {
   const podLogs = join(root, 'pods');
   const write = (pod: string, number: number, text: string, seconds: number): void => {
     const folder = join(podLogs, `kube-system_etcd-cp1_${pod}`, 'etcd');
@@ -62,7 +62,7 @@ describe.each<Case>([
   ]),
   { file: 'kubeadm-v1.37.2/etcd-ipv6.yaml', name: 'cp1', initialCluster: 'cp1=https://[fd00::11]:2380', added: FIRST },
 ])('$file', ({ file, name, initialCluster, added }) => {
-  test('is moved out of the folder, gets its one line, is right to join with, and comes back', async () => {
+  test('is moved out of the directory, gains at most one line, has valid join settings, and is moved back', async () => {
     const written = readFileSync(join(FIXTURES, file), 'utf8');
     copyFileSync(join(FIXTURES, file), manifest);
     const manager = staticPodManager(manifest);
@@ -77,7 +77,7 @@ describe.each<Case>([
     const changed = readFileSync(manifest, 'utf8');
     expect(difference(written, changed)).toEqual(added);
     expect(changed.split('\n')).toHaveLength(written.split('\n').length + added.length);
-    // Another control plane has joined since this one did, or has left.
+    // Another control plane node has joined or left since this node joined.
     expect(faultsOf(await manager.config(signal), { name, initialCluster: `${initialCluster},cp9=https://10.0.0.9:2380` })).toEqual([
       expect.stringContaining(`initial-cluster=${initialCluster},cp9=https://10.0.0.9:2380`),
     ]);

@@ -19,7 +19,7 @@ afterEach(() => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-test('a peer port is open, silent, or not to be known', async () => {
+test('a peer port is reported as open, silent or unknown', async () => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address() as { port: number };
@@ -35,7 +35,7 @@ describe('a static pod', () => {
   const held = (): string => join(folder, 'kubernetes/etcd.yaml.held-by-etcd-warden');
   const pod = 'kind: Pod\nspec:\n  containers:\n  - name: etcd\n    command:\n    - etcd\n    - --initial-cluster=m3=u # all\n';
 
-  test('stops by moving its manifest out, is changed outside, and starts by moving it back', async () => {
+  test('is stopped by moving its manifest out, edited outside, and started by moving the manifest back', async () => {
     mkdirSync(join(folder, 'kubernetes/manifests'), { recursive: true });
     writeFileSync(manifest(), pod, { mode: 0o600 });
     const manager = staticPodManager(manifest(), join(folder, 'logs'));
@@ -56,7 +56,7 @@ describe('a static pod', () => {
     expect(existsSync(held())).toBe(false);
   });
 
-  test('that somebody made anew meanwhile, or that is nowhere, is left alone', async () => {
+  test('is left alone if its manifest is missing or was recreated in the meantime', async () => {
     mkdirSync(join(folder, 'kubernetes/manifests'), { recursive: true });
     const manager = staticPodManager(manifest(), join(folder, 'logs'));
     await expect(manager.running(signal)).rejects.toMatchObject({ code: 'usage' });
@@ -65,7 +65,7 @@ describe('a static pod', () => {
     await expect(manager.running(signal)).rejects.toMatchObject({ code: 'refused' });
   });
 
-  test('has its log where the kubelet puts it, the newest start', async () => {
+  test('has its log read from the kubelet log of the latest start', async () => {
     const logs = join(folder, 'logs/kube-system_etcd-node_uid/etcd');
     mkdirSync(logs, { recursive: true });
     writeFileSync(join(logs, '9.log'), 'old');
@@ -76,7 +76,7 @@ describe('a static pod', () => {
 });
 
 describe('a unit', () => {
-  /** `systemctl` that answers with the text of a file. */
+  /** Installs a fake `systemctl` that prints the contents of a file. */
   function systemctl(show: string, active = 'active'): void {
     const bin = join(folder, 'bin');
     mkdirSync(bin);
@@ -89,7 +89,7 @@ describe('a unit', () => {
     vi.stubEnv('PATH', `${bin}:${process.env['PATH']}`);
   }
 
-  test('is read with its environment, its files and what its command line makes of them', async () => {
+  test('is read with its environment, its environment files and its expanded command line', async () => {
     const file = join(folder, 'etcd.env');
     writeFileSync(file, 'ETCD_INITIAL_CLUSTER=file\nOPTIONS="--name m3 --initial-cluster-state=existing"\n');
     systemctl(
@@ -102,14 +102,14 @@ describe('a unit', () => {
       initialCluster: 'file',
       initialClusterState: 'existing',
     });
-    // No file was named that may be changed.
+    // No editable file was specified.
     expect(await manager.setExisting('NOW', signal)).toBeUndefined();
     await expect(manager.stop(signal)).rejects.toThrow(/systemctl stop etcd.service: broken/);
     await manager.start(signal);
     expect(readFileSync(join(folder, 'calls'), 'utf8')).toContain('start --no-block etcd.service');
   });
 
-  test('is read with all environment files that a pattern names, as systemd does', async () => {
+  test('is read with all environment files that match a glob pattern, as systemd does', async () => {
     writeFileSync(join(folder, 'etcd-1.env'), 'ETCD_NAME=m1\nETCD_INITIAL_CLUSTER=one\n');
     writeFileSync(join(folder, 'etcd-2.env'), 'ETCD_NAME=m2\n');
     systemctl(
@@ -123,7 +123,7 @@ describe('a unit', () => {
     await expect(manager.config(signal)).rejects.toMatchObject({ code: 'disk-failed' });
   });
 
-  test('with a configuration file is read from that, and from nothing else', async () => {
+  test('with a configuration file is read from that file only', async () => {
     const file = join(folder, 'etcd.yaml');
     writeFileSync(file, 'name: m3\ninitial-cluster: m3=u\ninitial-cluster-state: existing\n');
     systemctl(
@@ -132,11 +132,11 @@ describe('a unit', () => {
     );
     const manager = unitManager('etcd.service', undefined);
     expect(await manager.config(signal)).toEqual({ where: file, name: 'm3', initialCluster: 'm3=u', initialClusterState: 'existing' });
-    // Between two tries of systemd to start it, it is to run.
+    // Between two start attempts by systemd, the unit counts as running.
     expect(await manager.running(signal)).toBe(true);
   });
 
-  test('that is not there, or does not tell what it starts, is not guessed at', async () => {
+  test('is rejected if it does not exist or has no ExecStart', async () => {
     systemctl('LoadState=not-found\n', 'inactive');
     const manager = unitManager('etcd.service', undefined);
     await expect(manager.config(signal)).rejects.toMatchObject({ code: 'usage' });
@@ -145,7 +145,7 @@ describe('a unit', () => {
     expect(await manager.running(signal)).toBe(false);
   });
 
-  test('has one line of its environment file changed, after a copy', async () => {
+  test('has one line of its environment file changed, after a backup copy is made', async () => {
     const file = join(folder, 'etcd.env');
     writeFileSync(file, 'ETCD_INITIAL_CLUSTER_STATE=new\n', { mode: 0o640 });
     systemctl(`ExecStart={ argv[]=/usr/bin/etcd ; ignore_errors=no ; }\nEnvironmentFiles=${file} (ignore_errors=no)\n`);

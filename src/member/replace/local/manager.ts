@@ -3,22 +3,25 @@ import type { StartConfig } from '../manifest/start-config.ts';
 
 export interface Manager {
   readonly name: string;
-  /** Whether etcd is meant to run, even if its unit restarts again and again. @throws WardenError */
+  /**
+   * Returns whether etcd is supposed to be running, even if its unit is in a restart loop.
+   * @throws WardenError
+   */
   running(signal: AbortSignal): Promise<boolean>;
-  /** Why this user cannot stop it; undefined if nothing is in the way. Changes nothing. */
+  /** Returns why this user cannot stop etcd, or undefined if nothing prevents it. Changes nothing. */
   obstacle(signal: AbortSignal): Promise<string | undefined>;
-  /** Returns before the process has ended. */
+  /** Returns before the process has exited. */
   stop(signal: AbortSignal): Promise<void>;
   /** @throws WardenError `refused` when the settings are unclear */
   config(signal: AbortSignal): Promise<StartConfig>;
   /**
-   * Sets initial-cluster-state to existing, after a copy, and changes nothing else.
-   * @returns undefined when nothing was changed: it is set already, or no file may be changed
-   * @throws WardenError `refused` when the file is not understood
+   * Saves a copy of the file, then sets initial-cluster-state to existing and changes nothing else.
+   * @returns undefined if nothing was changed, because it is already set or no file may be edited
+   * @throws WardenError `refused` if the file cannot be edited safely
    */
   setExisting(stamp: string, signal: AbortSignal): Promise<ManagedEdit | undefined>;
   start(signal: AbortSignal): Promise<void>;
-  /** Oldest first; empty without a log. */
+  /** Returns the log lines, oldest first, or an empty list if there is no log. */
   log(signal: AbortSignal): Promise<readonly string[]>;
   readonly commands: { readonly stop: string; readonly start: string };
 }

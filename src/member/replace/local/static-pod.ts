@@ -1,6 +1,6 @@
 /**
- * etcd as a static pod, which the kubelet runs as long as its manifest is in a certain folder. To
- * stop etcd, the manifest is moved out; it is changed there, and moved back.
+ * Manages etcd as a static pod, which the kubelet runs as long as its manifest is in the manifest directory. To stop
+ * etcd, the manifest is moved out. It is edited there and then moved back.
  */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
@@ -13,20 +13,23 @@ import type { Manager } from './manager.ts';
 const LOG_BYTES = 256 * 1024;
 const POD_LOGS = '/var/log/pods';
 
-/** @param manifest absolute path. @param podLogs where the kubelet writes the logs of pods; for tests */
+/**
+ * @param manifest an absolute path
+ * @param podLogs the directory where the kubelet writes pod logs; tests override it
+ */
 export function staticPodManager(manifest: string, podLogs: string = POD_LOGS): Manager {
-  // On the same file system, so that a move is a rename. The fixed name lets an interrupted run find it.
+  // The manifest stays on the same file system, so that a move is a rename. The fixed name lets a rerun find it after an interruption.
   const outside = dirname(dirname(manifest));
   const held = join(outside, `${basename(manifest)}.held-by-etcd-warden`);
 
   async function where(): Promise<'inside' | 'outside'> {
     const [inside, kept] = await Promise.all([exists(manifest), exists(held)]);
     if (inside && kept) {
-      throw new WardenError('refused', `both ${manifest} and ${held} exist: the manifest was created again while etcd was stopped`, {
-        hint: 'compare the two, and remove the wrong one',
+      throw new WardenError('refused', `both ${manifest} and ${held} exist: the manifest was recreated while etcd was stopped`, {
+        hint: 'compare the two files, and remove the wrong one',
       });
     }
-    if (!inside && !kept) throw new WardenError('usage', `there is no manifest at ${manifest}, and none at ${held}`);
+    if (!inside && !kept) throw new WardenError('usage', `there is no manifest at ${manifest} or ${held}`);
     return inside ? 'inside' : 'outside';
   }
 
@@ -43,7 +46,7 @@ export function staticPodManager(manifest: string, podLogs: string = POD_LOGS): 
       if ((await where()) === 'outside') return undefined;
       const reasons = await Promise.all([dirname(manifest), outside].map(async (folder) => [folder, await whyNotWrite(folder)] as const));
       const locked = reasons.find(([, reason]) => reason !== undefined);
-      return locked && `${manifest} cannot be moved out of its folder to stop etcd: ${locked[0]} cannot be changed (${locked[1]})`;
+      return locked && `${manifest} cannot be moved out of its directory to stop etcd: ${locked[0]} is not writable (${locked[1]})`;
     },
     async stop() {
       if ((await where()) === 'inside') await onDisk(manifest, () => moveFile(manifest, held));
@@ -69,8 +72,8 @@ export function staticPodManager(manifest: string, podLogs: string = POD_LOGS): 
 }
 
 /**
- * For example `/var/log/pods/kube-system_etcd-NODE_UID/etcd/3.log`, with a number for each start. A changed manifest makes
- * another pod, which counts from 0 again. So only the times tell the newest.
+ * Reads the newest log, such as `/var/log/pods/kube-system_etcd-NODE_UID/etcd/3.log`, which is numbered by start. A
+ * changed manifest creates a new pod that counts from 0 again, so only modification times identify the newest log.
  */
 async function newestLog(folder: string): Promise<readonly string[]> {
   try {
@@ -86,7 +89,7 @@ async function newestLog(folder: string): Promise<readonly string[]> {
     if (newest === undefined) return [];
     return (await readFile(newest.path, 'utf8')).slice(-LOG_BYTES).split('\n');
   } catch {
-    return []; // the replacement works without a log
+    return []; // The replacement works without a log.
   }
 }
 
@@ -96,7 +99,7 @@ async function onDisk<T>(path: string, work: () => Promise<T>): Promise<T> {
   } catch (error) {
     if (error instanceof WardenError) throw error;
     throw new WardenError('disk-failed', `${path}: ${asError(error).message}`, {
-      hint: 'run this command as root on the machine of that member',
+      hint: 'run this command as root on the host of that member',
       cause: error,
     });
   }

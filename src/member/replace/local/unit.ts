@@ -1,7 +1,4 @@
-/**
- * etcd as a systemd unit. Unit files are only read, through systemctl. An environment file is
- * changed if it was named.
- */
+/** Manages etcd as a systemd unit. Unit files are only read, through systemctl. An environment file is edited only if it was specified. */
 import { execFile } from 'node:child_process';
 import { glob, readFile } from 'node:fs/promises';
 import { asError, WardenError } from '../../../errors.ts';
@@ -24,7 +21,7 @@ export function unitManager(unit: string, environmentFile: string | undefined): 
       await systemctl(['show', unit, '--no-pager', '--property=LoadState,ExecStart,Environment,EnvironmentFiles'], signal),
     );
     if (shown.get('LoadState') === 'not-found')
-      throw new WardenError('usage', `systemd knows no unit ${unit}`, { hint: 'systemctl list-units "*etcd*"' });
+      throw new WardenError('usage', `systemd has no unit ${unit}`, { hint: 'systemctl list-units "*etcd*"' });
     const environment: Record<string, string> = wordsOf(shown.get('Environment') ?? '').reduce(assign, {});
     for (const line of (shown.get('EnvironmentFiles') ?? '').split('\n')) {
       const match = /^(\S+) \(ignore_errors=(yes|no)\)$/.exec(line.trim());
@@ -34,7 +31,7 @@ export function unitManager(unit: string, environmentFile: string | undefined): 
       expanded(word, environment),
     );
     if (words.length === 0)
-      throw new WardenError('refused', `${unit} does not show what it starts`, { hint: shellCommand('systemctl', 'cat', unit) });
+      throw new WardenError('refused', `${unit} has no ExecStart command`, { hint: shellCommand('systemctl', 'cat', unit) });
     const lines = Object.entries(environment).map((pair) => pair.join('='));
     const used = await withConfigFile(givenSettings(words, lines), readText);
     return startConfig(configFileOf(used.settings) ?? unit, used);
@@ -44,32 +41,31 @@ export function unitManager(unit: string, environmentFile: string | undefined): 
     name: unit,
     commands: { stop: shellCommand('systemctl', 'stop', unit), start: shellCommand('systemctl', 'start', unit) },
     async running(signal) {
-      // `is-active` ends with 3 for an inactive and 4 for an unknown unit, and prints the state in
-      // any case.
+      // `is-active` exits with code 3 for an inactive unit and 4 for an unknown unit, and always prints the state.
       const state = (await systemctl(['is-active', unit], signal, [1, 3, 4])).trim();
       return !['inactive', 'failed', 'unknown'].includes(state);
     },
     async obstacle(signal) {
       const shown = propertiesOf(await systemctl(['show', unit, '--no-pager', '--property=RefuseManualStop'], signal));
-      if (shown.get('RefuseManualStop') === 'yes') return `${unit} does not let itself be stopped (RefuseManualStop=yes)`;
+      if (shown.get('RefuseManualStop') === 'yes') return `${unit} cannot be stopped manually (RefuseManualStop=yes)`;
       if (process.geteuid?.() === 0) return undefined;
-      // Rules of polkit may let other users stop units. Without polkit, only root can.
+      // polkit rules may allow other users to stop units. Without polkit, only root can.
       const question = ['--action-id', 'org.freedesktop.systemd1.manage-units', '--process', String(process.pid)];
       const isAllowed = await command('pkcheck', question, signal).then(
         () => true,
         () => false,
       );
       signal.throwIfAborted();
-      return isAllowed ? undefined : `this user may not stop ${unit}`;
+      return isAllowed ? undefined : `this user is not permitted to stop ${unit}`;
     },
-    // This also stops a unit that waits for its next restart.
+    // This also stops a unit that is waiting for its next restart.
     async stop(signal) {
       await systemctl(['stop', unit], signal);
     },
     config,
     async setExisting(stamp, signal) {
       if (environmentFile === undefined) return undefined;
-      // If the setting comes from another place, this file cannot change it.
+      // If the setting comes from somewhere else, this file cannot change it.
       const before = await config(signal);
       const text = await readText(environmentFile);
       if (before.initialClusterState === 'existing') return undefined;
@@ -81,7 +77,7 @@ export function unitManager(unit: string, environmentFile: string | undefined): 
     },
     async start(signal) {
       await systemctl(['reset-failed', unit], signal, [1, 5]);
-      // Do not wait: etcd tells systemd that it is ready only after it has joined.
+      // Do not wait: etcd notifies systemd that it is ready only after it has joined.
       await systemctl(['start', '--no-block', unit], signal);
     },
     async log(signal) {
@@ -94,7 +90,7 @@ export function unitManager(unit: string, environmentFile: string | undefined): 
   };
 }
 
-/** A repeated name adds a line. */
+/** The values of a repeated property are joined with newlines. */
 function propertiesOf(text: string): ReadonlyMap<string, string> {
   const found = new Map<string, string>();
   for (const line of text.split('\n')) {
@@ -107,7 +103,7 @@ function propertiesOf(text: string): ReadonlyMap<string, string> {
   return found;
 }
 
-/** systemctl quotes words with blanks. */
+/** systemctl quotes arguments that contain spaces. */
 function wordsOf(text: string): string[] {
   return [...text.matchAll(/"((?:[^"\\]|\\.)*)"|'([^']*)'|(\S+)/g)].map(([, double, single, plain]) =>
     double === undefined ? (single ?? plain ?? '') : double.replace(/\\(.)/g, '$1'),
@@ -119,14 +115,14 @@ function assign(all: Record<string, string>, word: string): Record<string, strin
   return at === -1 ? all : { ...all, [word.slice(0, at)]: word.slice(at + 1) };
 }
 
-/** A word `$NAME` becomes several words, `${NAME}` stays inside its word (systemd.service(5)). */
+/** An argument `$NAME` expands to several arguments, while `${NAME}` stays within its argument (systemd.service(5)). */
 function expanded(word: string, environment: Readonly<Record<string, string>>): string[] {
   const own = /^\$(\w+)$/.exec(word);
   if (own !== null) return wordsOf(environment[own[1]!] ?? '');
   return [word.replace(/\$\{(\w+)\}/g, (_, name: string) => environment[name] ?? '')];
 }
 
-/** A pattern names files in alphabetical order (systemd.exec(5)). */
+/** A glob pattern matches files in alphabetical order (systemd.exec(5)). */
 async function environmentIn(path: string, optional: boolean): Promise<Readonly<Record<string, string>>> {
   try {
     const found = /[*?[]/.test(path) ? (await Array.fromAsync(glob(path))).toSorted() : [];
@@ -146,7 +142,7 @@ async function readText(path: string): Promise<string> {
   }
 }
 
-/** @param codes further exit codes that count as success */
+/** @param codes additional exit codes that count as success */
 async function command(program: string, words: readonly string[], signal: AbortSignal, codes: readonly number[] = []): Promise<string> {
   const { promise, resolve, reject } = Promise.withResolvers<string>();
   execFile(program, [...words], { signal, timeout: COMMAND_TIMEOUT_MS, maxBuffer: 16 * 1024 * 1024 }, (error, stdout, stderr) => {

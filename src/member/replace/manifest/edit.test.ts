@@ -8,7 +8,7 @@ import { existingInManifest, readManifest } from './static-pod.ts';
 
 const POD = readFileSync(join(import.meta.dirname, '../../../../test/support/static-pod.yaml'), 'utf8');
 
-/** Lines that differ, as `diff` shows them. */
+/** Returns the lines that differ, in `diff` notation. */
 function diff(before: string, after: string): string[] {
   const [left, right] = [before.split('\n'), after.split('\n')];
   const gone = left.filter((line) => !right.includes(line)).map((line) => `-${line}`);
@@ -19,11 +19,11 @@ const joined = (state: string): string => POD.replace('--unsafe-no-fsync', state
 
 describe('initial-cluster-state of a static pod', () => {
   test.each([
-    ['as one word', '--initial-cluster-state=new', '    - --initial-cluster-state=existing'],
+    ['as one argument', '--initial-cluster-state=new', '    - --initial-cluster-state=existing'],
     ['in double quotes', '"--initial-cluster-state=new"', '    - "--initial-cluster-state=existing"'],
     ['in single quotes, with a comment', "'--initial-cluster-state=new' # why", "    - '--initial-cluster-state=existing' # why"],
     ['with one dash', '-initial-cluster-state=new', '    - -initial-cluster-state=existing'],
-  ])('changes its one line, %s, and nothing else', (_, written, line) => {
+  ])('is changed in exactly one line when written %s', (_, written, line) => {
     const before = joined(written);
     const { text, line: number } = existingInManifest('etcd.yaml', before);
     expect(diff(before, text)).toEqual([`-    - ${written}`, `+${line}`]);
@@ -31,12 +31,12 @@ describe('initial-cluster-state of a static pod', () => {
     expect(text.split('\n')).toHaveLength(before.split('\n').length);
   });
 
-  test('is changed where flag and value are two words', () => {
+  test('is changed when the flag and its value are separate arguments', () => {
     const before = joined('--initial-cluster-state\n    - new');
     expect(diff(before, existingInManifest('etcd.yaml', before).text)).toEqual(['-    - new', '+    - existing']);
   });
 
-  test('is changed in a list on one line, and in the environment', () => {
+  test('is changed in a single-line list, and in the environment', () => {
     const pod = 'kind: Pod\nspec: {containers: [{name: etcd, command: [etcd, --initial-cluster-state=new, --initial-cluster=a=b]}]}\n';
     expect(existingInManifest('etcd.yaml', pod).text).toBe(pod.replace('=new', '=existing'));
     const env =
@@ -44,7 +44,7 @@ describe('initial-cluster-state of a static pod', () => {
     expect(existingInManifest('etcd.yaml', env).text).toBe(env.replace('"new"', '"existing"'));
   });
 
-  test('comes as a line behind initial-cluster, quoted like that, where kubeadm wrote none', () => {
+  test('is added after initial-cluster, with the same quoting, if kubeadm omitted it', () => {
     const added = existingInManifest('etcd.yaml', POD);
     expect(added).toMatchObject({ before: undefined, after: '    - --initial-cluster-state=existing' });
     expect(diff(POD, added.text)).toEqual(['+    - --initial-cluster-state=existing']);
@@ -53,38 +53,38 @@ describe('initial-cluster-state of a static pod', () => {
     expect(existingInManifest('etcd.yaml', quoted).text).toContain('\r\n    - "--initial-cluster-state=existing"\r\n');
   });
 
-  test('stays as it is when it is existing already', () => {
+  test('is left unchanged if it is already existing', () => {
     const before = joined('--initial-cluster-state=existing');
     expect(existingInManifest('etcd.yaml', before)).toEqual({ text: before, line: undefined, before: undefined, after: undefined });
   });
 
   test.each([
     [
-      'a shell around etcd',
+      'a shell that wraps etcd',
       POD.replace('- etcd\n', '- sh\n    - -c\n    - exec etcd --initial-cluster-state=new\n'),
       /0 of its containers run etcd/,
     ],
-    ['two containers of etcd', POD.replace('  hostNetwork', '  - name: etcd\n  hostNetwork'), /2 of its containers run etcd/],
-    ['the flag twice', joined('--initial-cluster-state=new\n    - --initial-cluster-state=new'), /more than once/],
-    ['another value', joined('--initial-cluster-state=newish'), /not new or existing/],
-    ['an escape', joined('"--initial-cluster-state=\\x6eew"'), /is not supported/],
+    ['two etcd containers', POD.replace('  hostNetwork', '  - name: etcd\n  hostNetwork'), /2 of its containers run etcd/],
+    ['a duplicate flag', joined('--initial-cluster-state=new\n    - --initial-cluster-state=new'), /more than once/],
+    ['an unknown value', joined('--initial-cluster-state=newish'), /not new or existing/],
+    ['an escape sequence', joined('"--initial-cluster-state=\\x6eew"'), /is not supported/],
     ['a flag without a value', POD.replace('- --quota-backend-bytes=4294967296', '- --initial-cluster-state'), /has no value/],
-    ['an argument that is no text', joined('{a: b}'), /not a string/],
+    ['a non-string argument', joined('{a: b}'), /not a string/],
     [
       'no flag, and arguments on one line',
       'kind: Pod\nspec: {containers: [{name: etcd, command: [etcd, --initial-cluster=a=b]}]}\n',
-      /not a list with one line each/,
+      /not a list with one item per line/,
     ],
     ['neither flag', 'kind: Pod\nspec:\n  containers:\n  - name: etcd\n', /neither --initial-cluster-state nor/],
     ['two documents', `${POD}---\nkind: Pod\n`, /exactly one YAML document/],
-    ['something else', 'kind: Deployment\n', /not the manifest of a Pod/],
-    ['no YAML', 'kind: [Pod\n', /not valid YAML/],
+    ['a kind other than Pod', 'kind: Deployment\n', /not a Pod manifest/],
+    ['invalid YAML', 'kind: [Pod\n', /not valid YAML/],
     ['nothing', '', /exactly one YAML document/],
-  ])('is not touched in %s', (_, text, reason) => {
+  ])('is not edited in a manifest with %s', (_, text, reason) => {
     expect(() => existingInManifest('etcd.yaml', text)).toThrow(reason);
   });
 
-  test('is read with what etcd would be started with', () => {
+  test('is read along with the other start settings', () => {
     expect(readManifest('etcd.yaml', POD)).toEqual({
       where: 'etcd.yaml',
       name: 'NAME',
@@ -98,7 +98,7 @@ describe('initial-cluster-state of an environment file', () => {
   const FILE =
     '# ETCD_INITIAL_CLUSTER_STATE=new\nETCD_NAME=m3\nETCD_INITIAL_CLUSTER="m1=a,m3=c"\n  ETCD_INITIAL_CLUSTER_STATE = "new"  \n\n; end\n';
 
-  test('changes its one line, and nothing else', () => {
+  test('is changed in exactly one line', () => {
     const { text, line } = existingInEnvironment('etcd.env', FILE);
     expect(text).toBe(FILE.replace('"new"', '"existing"'));
     expect(line).toBe(4);
@@ -107,7 +107,7 @@ describe('initial-cluster-state of an environment file', () => {
     expect(existingInEnvironment('etcd.env', plain).text).toBe(plain.replace(' = new', ' = existing'));
   });
 
-  test('comes behind ETCD_INITIAL_CLUSTER, quoted like that, where it is missing', () => {
+  test('is added after ETCD_INITIAL_CLUSTER, with the same quoting, if it is missing', () => {
     const without = FILE.replace('  ETCD_INITIAL_CLUSTER_STATE = "new"  \n', '');
     expect(existingInEnvironment('etcd.env', without).text).toBe(
       without.replace('m3=c"\n', 'm3=c"\nETCD_INITIAL_CLUSTER_STATE="existing"\n'),
@@ -118,16 +118,16 @@ describe('initial-cluster-state of an environment file', () => {
   });
 
   test.each([
-    ['it is there twice', `${FILE}ETCD_INITIAL_CLUSTER_STATE=new\n`, /more than once/],
-    ['a line goes on', 'ETCD_INITIAL_CLUSTER_STATE=\\\nnew\n', /end with a backslash/],
-    ['it is something else', 'ETCD_INITIAL_CLUSTER_STATE=$STATE\n', /not new or existing/],
+    ['it is set twice', `${FILE}ETCD_INITIAL_CLUSTER_STATE=new\n`, /more than once/],
+    ['a line is continued', 'ETCD_INITIAL_CLUSTER_STATE=\\\nnew\n', /end with a backslash/],
+    ['it has an unknown value', 'ETCD_INITIAL_CLUSTER_STATE=$STATE\n', /not new or existing/],
     ['it is empty', 'ETCD_INITIAL_CLUSTER_STATE=\n', /is empty/],
-    ['nothing of it is there', 'ETCD_NAME=m3\n', /neither/],
-  ])('is not touched where %s', (_, text, reason) => {
+    ['neither environment variable is set', 'ETCD_NAME=m3\n', /neither/],
+  ])('is not edited if %s', (_, text, reason) => {
     expect(() => existingInEnvironment('etcd.env', text)).toThrow(reason);
   });
 
-  test('values are read without their quotes, the last one counts, and comments do not', () => {
+  test('values are read without their quotes, the last assignment wins, and comments are ignored', () => {
     expect(readEnvironment(`${FILE}ETCD_NAME='m4'\n`)).toEqual({
       ETCD_NAME: 'm4',
       ETCD_INITIAL_CLUSTER: 'm1=a,m3=c',
@@ -136,10 +136,10 @@ describe('initial-cluster-state of an environment file', () => {
   });
 });
 
-describe('what a member would be started with', () => {
+describe('the start settings of a member', () => {
   const joinedAs = { name: 'm3', initialCluster: 'm1=http://a:1,m3=http://c:1' };
 
-  test('flags go before the environment, and the last flag counts', () => {
+  test('flags override the environment, and the last flag wins', () => {
     const words = ['etcd', '--name', 'm2', '-name=m3', '--initial-cluster=x=y'];
     const settings = givenSettings(words, ['ETCD_NAME=no', 'ETCD_INITIAL_CLUSTER_STATE=existing']);
     expect(startConfig('unit', { settings })).toEqual({
@@ -150,14 +150,14 @@ describe('what a member would be started with', () => {
     });
   });
 
-  test('is right in any order of the members, and each fault has its sentence', () => {
+  test('are valid with the members in any order, and each problem has its own message', () => {
     const right = { where: 'unit', name: 'm3', initialCluster: 'm3=http://c:1, m1=http://a:1,', initialClusterState: 'existing' };
     expect(faultsOf(right, joinedAs)).toEqual([]);
     expect(faultsOf({ ...right, name: undefined }, joinedAs)).toEqual([]);
     const wrong = faultsOf({ where: 'unit', name: 'm9', initialCluster: 'm3=http://c:1', initialClusterState: undefined }, joinedAs);
     expect(wrong).toEqual([
       expect.stringMatching(/nothing, which means new.*set it to existing/),
-      expect.stringContaining('exactly the present members: initial-cluster=m1=http://a:1,m3=http://c:1'),
+      expect.stringContaining('exactly the current members: initial-cluster=m1=http://a:1,m3=http://c:1'),
       expect.stringMatching(/names the member m9.*names it m3/),
     ]);
     expect(faultsOf({ ...right, initialCluster: undefined, initialClusterState: 'new' }, joinedAs)).toEqual([

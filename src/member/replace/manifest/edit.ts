@@ -1,21 +1,21 @@
-/** Changes exactly one line of a text. */
+/** Changes exactly one line of a file's text. */
 import { WardenError } from '../../../errors.ts';
 
 export interface Edit {
   readonly text: string;
-  /** Counted from 1; undefined = nothing was changed. */
+  /** The 1-based line number, or undefined if nothing was changed. */
   readonly line: number | undefined;
-  /** Undefined = a line was added. */
+  /** Undefined if a line was added. */
   readonly before: string | undefined;
   readonly after: string | undefined;
 }
 
 export const UNCHANGED = { line: undefined, before: undefined, after: undefined } as const;
 
-/** The file is never changed by a guess. */
+/** A file is never edited based on a guess. */
 export function notUnderstood(where: string, why: string): WardenError {
   return new WardenError('refused', `cannot change ${where}: ${why}`, {
-    hint: 'set initial-cluster-state to existing there by hand, and run the same command again',
+    hint: 'set initial-cluster-state to existing there manually, and run the same command again',
   });
 }
 

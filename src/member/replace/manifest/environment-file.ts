@@ -1,4 +1,4 @@
-/** Files with lines `NAME=value`, as systemd reads them (EnvironmentFile= in systemd.exec(5)). */
+/** Reads and edits files of `NAME=value` lines, as systemd parses them (EnvironmentFile= in systemd.exec(5)). */
 import { inserted, notUnderstood, replaced, UNCHANGED, type Edit } from './edit.ts';
 
 const STATE = 'ETCD_INITIAL_CLUSTER_STATE';
@@ -7,17 +7,17 @@ const ASSIGNMENT = /^[ \t]*([A-Za-z_]\w*)[ \t]*=[ \t]*(.*?)[ \t]*\r?$/;
 interface Assignment {
   readonly name: string;
   readonly value: string;
-  /** With quotes. */
+  /** The offset of the value, including any quotes. */
   readonly start: number;
   readonly written: string;
 }
 
-/** Values without quotes. The last assignment counts. */
+/** Returns the unquoted values. The last assignment wins. */
 export function readEnvironment(text: string): Readonly<Record<string, string>> {
   return Object.fromEntries(assignments(text).map(({ name, value }) => [name, value]));
 }
 
-/** @throws WardenError `refused` when the file is not understood */
+/** @throws WardenError `refused` if the file cannot be edited safely */
 export function existingInEnvironment(where: string, text: string): Edit {
   const all = assignments(text);
   const [found, another] = all.filter(({ name }) => name === STATE);

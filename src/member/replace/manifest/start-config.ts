@@ -1,8 +1,8 @@
-/** The settings with which an etcd joins a cluster. */
+/** The settings with which etcd joins a cluster. */
 import { type UsedSettings, valueOf } from '../../../platform/settings.ts';
 import type { StartWith } from '../../join.ts';
 
-/** Undefined = not set, so the default of etcd counts. */
+/** An undefined setting is not set, so the etcd default applies. */
 export interface StartConfig {
   /** The file or unit with the settings. */
   readonly where: string;
@@ -20,7 +20,7 @@ export function startConfig(where: string, used: Pick<UsedSettings, 'settings'>)
   };
 }
 
-/** Why etcd would not join with these settings, or would start a new cluster; each with the right setting. */
+/** Returns the reasons why etcd would not join with these settings, or would start a new cluster. Each includes the correct setting. */
 export function faultsOf(config: StartConfig, joined: Pick<StartWith, 'name' | 'initialCluster'>): string[] {
   const found: string[] = [];
   const { where, name, initialCluster, initialClusterState } = config;
@@ -32,7 +32,7 @@ export function faultsOf(config: StartConfig, joined: Pick<StartWith, 'name' | '
   if (initialCluster === undefined || listOf(initialCluster) !== listOf(joined.initialCluster)) {
     const given = initialCluster === undefined ? 'no initial-cluster' : `initial-cluster=${initialCluster}`;
     found.push(
-      `${where} sets ${given}, but etcd joins only if it lists exactly the present members: initial-cluster=${joined.initialCluster}`,
+      `${where} sets ${given}, but etcd joins only if it lists exactly the current members: initial-cluster=${joined.initialCluster}`,
     );
   }
   if (name !== undefined && name !== joined.name)

@@ -1,7 +1,6 @@
 /**
- * The manifest of a static pod, as kubeadm writes it: reads the settings of etcd, and changes the
- * line of initial-cluster-state. The YAML is parsed only for positions and never written again, so
- * comments, order and quotes stay.
+ * Reads the etcd settings from a kubeadm-style static pod manifest, and edits its initial-cluster-state line. The YAML
+ * is parsed only for positions and is never re-serialized, which preserves comments, order and quoting.
  */
 import { isMap, isScalar, isSeq, parseAllDocuments, type Scalar, type YAMLMap, type YAMLSeq } from 'yaml';
 import { givenSettings } from '../../../platform/settings.ts';
@@ -16,7 +15,7 @@ interface Container {
   readonly variables: readonly { readonly name: string; readonly value: Scalar<string> }[];
 }
 
-/** @throws WardenError `refused` for anything else than a pod with one etcd */
+/** @throws WardenError `refused` for anything other than a pod with one etcd container */
 export function readManifest(where: string, text: string): StartConfig {
   const { words, variables } = etcdOf(where, text);
   const settings = givenSettings(
@@ -26,11 +25,11 @@ export function readManifest(where: string, text: string): StartConfig {
   return startConfig(where, { settings });
 }
 
-/** @throws WardenError `refused` when the manifest is not understood */
+/** @throws WardenError `refused` if the manifest cannot be edited safely */
 export function existingInManifest(where: string, text: string): Edit {
   const container = etcdOf(where, text);
   const edit = edited(where, text, container);
-  // Read it again as etcd would, because another line may override the changed one.
+  // Re-read the result as etcd would, because another line may override the changed line.
   const [before, after] = [readManifest(where, text), readManifest(where, edit.text)];
   if (after.initialClusterState !== 'existing' || after.initialCluster !== before.initialCluster || after.name !== before.name)
     throw notUnderstood(where, 'another line overrides the one that would be changed');
@@ -61,7 +60,7 @@ function changed(where: string, text: string, scalar: Scalar<string>, prefix: st
   return replaced(where, text, start, end, `${quote}${prefix}existing${quote}`);
 }
 
-/** kubeadm writes this flag only for joined members; the default is new. */
+/** kubeadm writes this flag only for members that joined; the default is `new`. */
 function added(where: string, text: string, words: Container['words']): Edit {
   const cluster = words.find(({ scalar }) => /^--?initial-cluster=/.test(scalar.value));
   if (cluster === undefined) throw notUnderstood(where, `it sets neither --${FLAG} nor --initial-cluster=...`);
@@ -69,7 +68,7 @@ function added(where: string, text: string, words: Container['words']): Edit {
   const lineStart = text.lastIndexOf('\n', start - 1) + 1;
   const lead = /^([ \t]*- +)$/.exec(text.slice(lineStart, start))?.[1];
   if (cluster.list.flow === true || lead === undefined)
-    throw notUnderstood(where, `it lacks --${FLAG}, and its arguments are not a list with one line each`);
+    throw notUnderstood(where, `it lacks --${FLAG}, and its arguments are not a list with one item per line`);
   return inserted(text, start, `${lead}${quote}--${FLAG}=existing${quote}`);
 }
 
@@ -90,11 +89,12 @@ function etcdOf(where: string, text: string): Container {
   const [document, another] = 'empty' in documents ? [] : documents;
   if (document === undefined || another !== undefined) throw notUnderstood(where, 'it must have exactly one YAML document');
   if (document.errors.length > 0) throw notUnderstood(where, `it is not valid YAML: ${document.errors[0]?.message.split('\n')[0]}`);
-  if (!isMap(document.contents) || document.get('kind') !== 'Pod') throw notUnderstood(where, 'it is not the manifest of a Pod');
+  if (!isMap(document.contents) || document.get('kind') !== 'Pod') throw notUnderstood(where, 'it is not a Pod manifest');
   const containers = document.getIn(['spec', 'containers'], true);
   const etcds = isSeq(containers) ? containers.items.filter((item): item is YAMLMap => isMap(item) && isEtcd(item)) : [];
   const [etcd, second] = etcds;
-  if (etcd === undefined || second !== undefined) throw notUnderstood(where, `${etcds.length} of its containers run etcd, not one`);
+  if (etcd === undefined || second !== undefined)
+    throw notUnderstood(where, `${etcds.length} of its containers run etcd, but exactly one must`);
   const lists = ['command', 'args'].flatMap((field) => {
     const list = etcd.get(field, true);
     return isSeq(list) ? [list] : [];
@@ -102,7 +102,7 @@ function etcdOf(where: string, text: string): Container {
   return {
     words: lists.flatMap((list) =>
       list.items.map((item) => {
-        if (!isScalar(item) || typeof item.value !== 'string') throw notUnderstood(where, 'an argument of etcd is not a string');
+        if (!isScalar(item) || typeof item.value !== 'string') throw notUnderstood(where, 'an etcd argument is not a string');
         return { scalar: item as Scalar<string>, list };
       }),
     ),
