@@ -1,4 +1,4 @@
-/** Looks for damage that would keep etcd from starting. No finding does not prove that the files are good. */
+/** Checks for damage that would prevent etcd from starting. An empty result does not prove that the files are intact. */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { openFile } from '../archive/file-access.ts';
@@ -7,13 +7,13 @@ import { readHead } from '../mvcc/head.ts';
 import { headOf } from './files.ts';
 
 const BOLT_MAGIC = 0xed0cdaed;
-/** Positions of the magic number in the first meta page, and in the second one with pages of 4 KiB. */
+/** Offsets of the magic number in the first meta page and, with 4 KiB pages, in the second. */
 const META_AT = [16, 4096 + 16] as const;
 
 /**
- * @param folder `member/snap`
+ * @param folder the `member/snap` directory
  * @param log whether the write-ahead log has files
- * @param inUse a process writes to the database, so only its first bytes can be checked
+ * @param inUse whether a process is writing to the database, in which case only its first bytes can be checked
  */
 export async function damageOf(folder: string, log: boolean, inUse: boolean): Promise<string[]> {
   const found: string[] = [];
@@ -31,9 +31,9 @@ export async function damageOf(folder: string, log: boolean, inUse: boolean): Pr
 }
 
 /**
- * An etcd without its database creates an empty one and ends. It continues from its newest raft
- * snapshot, so the database must be at least as new, or lie beside the snapshot under its name
- * (recoverSnapshotBackend in etcdserver, 3.4 to 3.7).
+ * If its database is missing, etcd creates an empty one and exits. etcd resumes from its newest raft snapshot, so the
+ * database must be at least as new, or be stored next to the snapshot under the snapshot's name (recoverSnapshotBackend
+ * in etcdserver, 3.4 to 3.7).
  */
 async function behindSnapshot(folder: string, database: string): Promise<string[]> {
   const names = await readdir(folder);
@@ -48,10 +48,10 @@ async function behindSnapshot(folder: string, database: string): Promise<string[
     return consistentIndex >= index
       ? []
       : [
-          `${database} is older than its raft snapshot (raft index ${consistentIndex}, the snapshot has ${index}): it was lost and created anew, or replaced by an old copy`,
+          `${database} is older than its raft snapshot (raft index ${consistentIndex}, the snapshot has ${index}): it was lost and recreated, or replaced by an old copy`,
         ];
   } catch {
-    return []; // the log of etcd reports other damage
+    return []; // the etcd log reports other kinds of damage
   } finally {
     await file.close();
   }

@@ -32,12 +32,12 @@ const encode = recordEncoder();
 const owner = Buffer.concat([numberField(1, 0xfedcba9876543210n), numberField(2, 0x8000000000000001n)]);
 const LOG = Buffer.concat([encode(CRC), encode(METADATA, owner), Buffer.alloc(64)]);
 
-describe('the beginning of a write-ahead log', () => {
-  test('names member and cluster, all 64 bits of them', async () => {
+describe('the start of a write-ahead log', () => {
+  test('identifies the member and the cluster with all 64 bits of their IDs', async () => {
     expect(await identityIn(LOG)).toEqual({ kind: 'known', memberId: 0xfedcba9876543210n, clusterId: 0x8000000000000001n });
   });
 
-  test('names no member if it is cut off or damaged', async () => {
+  test('identifies no member if it is truncated or damaged', async () => {
     for (let length = 0; length < LOG.length - 72; length++)
       expect((await identityIn(LOG.subarray(0, length))).kind, String(length)).toBe('unknown');
     const damaged = Buffer.from(LOG);
@@ -59,7 +59,7 @@ describe('a data directory', () => {
     return { dataDir, walDir: wal.startsWith(name) ? undefined : join(folder, wal) };
   };
 
-  test('is looked at without being touched', async () => {
+  test('is inspected without being modified', async () => {
     const place = make();
     expect(await lookAtData(place, signal)).toEqual({
       ...place,
@@ -81,7 +81,7 @@ describe('a data directory', () => {
       expect(await lookAtData({ dataDir, walDir: undefined }, signal)).toMatchObject({ data: 'none', damage: [] });
   });
 
-  test('is looked at again when its operator moves it away meanwhile', async () => {
+  test('is inspected again when an operator moves it away concurrently', async () => {
     const place = make();
     const moved = `${place.dataDir}.moved`;
     for (let waits = 0; waits < 48; waits += 4) {
@@ -93,7 +93,7 @@ describe('a data directory', () => {
     }
   });
 
-  test('moves as a whole, and leaves an empty one of the same mode', async () => {
+  test('is moved as a whole and replaced by an empty directory with the same mode', async () => {
     const place = make();
     chmodSync(place.dataDir, 0o750);
     expect(await moveData(place, 'NOW', signal)).toEqual([`${place.dataDir}.replaced-NOW`]);
@@ -102,18 +102,18 @@ describe('a data directory', () => {
     expect(readFileSync(`${place.dataDir}.replaced-NOW/member/wal/0-0.wal`)).toEqual(LOG);
     expect(await moveData(place, 'NOW', signal)).toEqual([]);
     expect(readdirSync(folder)).toEqual(['etcd', 'etcd.replaced-NOW']);
-    // Interrupted when the old one was away, and the new one not yet in its place.
+    // Interrupted after the old directory was moved, but before the new one was in place.
     renameSync(place.dataDir, `${place.dataDir}.next-by-etcd-warden`);
     expect(await lookAtData(place, signal)).toMatchObject({ exists: false, data: 'present', damage: [] });
     expect(await moveData(place, 'NOW', signal)).toEqual([]);
     expect((await lookAtData(place, signal)).data).toBe('none');
     expect(readdirSync(folder)).toEqual(['etcd', 'etcd.replaced-NOW']);
-    // A second one in the same second takes another name.
+    // A second move within the same second gets a different name.
     make();
     expect(await moveData(place, 'NOW', signal)).toEqual([`${place.dataDir}.replaced-NOW-2`]);
   });
 
-  test('moves with a WAL directory of its own, also when an interruption left that alone', async () => {
+  test('is moved with its separate WAL directory, even when an interruption left only that', async () => {
     const place = make('etcd', 'wal');
     rmSync(join(place.dataDir, 'member'), { recursive: true });
     expect((await lookAtData(place, signal)).data).toBe('present');
@@ -125,7 +125,7 @@ describe('a data directory', () => {
     expect(readdirSync(place.walDir!)).toEqual([]);
   });
 
-  test('behind a link keeps the link, and the old data lies inside', async () => {
+  test('behind a symlink keeps the symlink, and the old data moves to a subdirectory', async () => {
     const real = make('disk');
     const dataDir = join(folder, 'link');
     symlinkSync(real.dataDir, dataDir);

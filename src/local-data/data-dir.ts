@@ -1,4 +1,4 @@
-/** The data directory of a member on this machine. */
+/** Inspects and moves the data directory of a member on this host. */
 import { lstat, mkdir, readdir, realpath, rename, rmdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { formatBytes } from '../config/units.ts';
@@ -16,35 +16,38 @@ import { Renames } from './renames.ts';
 import { type Identity, identityIn, WAL_HEAD_BYTES } from './wal.ts';
 
 export interface DataPlace {
-  /** Absolute. */
+  /** An absolute path. */
   readonly dataDir: string;
-  /** Absolute; undefined = `member/wal` in the data directory. */
+  /** An absolute path. Undefined means `member/wal` in the data directory. */
   readonly walDir: string | undefined;
 }
 
 export interface DataState extends DataPlace {
   readonly exists: boolean;
-  /** `none`: no `member` folder and no log, so etcd would start with empty data. */
+  /** `none` means that there is no `member` directory and no WAL, so etcd would start with empty data. */
   readonly data: 'none' | 'present';
-  /** Its member, from the first record of the log. */
+  /** The member that owns the data, according to the first WAL record. */
   readonly identity: Identity | undefined;
-  /** The process that uses it, such as `process 123 (etcd) has .../db open`. */
+  /** The process that uses the data, such as `process 123 (etcd) has .../db open`. */
   readonly usedBy: string | undefined;
   readonly damage: readonly string[];
 }
 
-/** For a large database, this reads a few pages. */
+/** Inspection reads only a few pages, even of a large database. */
 const DISK_MS = 30_000;
 const WRITER_MS = 5_000;
 
-/** Codes of a mount point, and of a folder that this user may not rename. Its content can move to a folder inside. */
+/** Error codes for a mount point, and for a directory that this user may not rename. Its content can still move to a subdirectory. */
 const FIXED: ReadonlySet<unknown> = new Set(['EBUSY', 'EXDEV', 'EACCES', 'EPERM']);
 
-/** Only reads. @throws WardenError `disk-failed` */
+/**
+ * Inspects the data directory without changing it.
+ * @throws WardenError `disk-failed`
+ */
 export async function lookAtData(place: DataPlace, signal: AbortSignal): Promise<DataState> {
   const { dataDir } = place;
-  // A disk that hangs is a reason to replace the member.
-  return onDisk(`cannot read ${dataDir}`, 'run this command as root, or as the user of etcd', signal, () =>
+  // The disk may hang: that is one of the reasons to replace a member.
+  return onDisk(`cannot read ${dataDir}`, 'run this command as root or as the etcd user', signal, () =>
     fromDisk(dataDir, () => lookUntilStill(place, signal), { signal, limitMs: DISK_MS }),
   );
 }
@@ -53,7 +56,7 @@ export function walFolderOf({ dataDir, walDir }: DataPlace): string {
   return walDir ?? join(dataDir, 'member', 'wal');
 }
 
-/** Looks again if files vanish meanwhile: an operator moves the data away, or etcd removes its oldest log. */
+/** Retries if files disappear during the inspection, because an operator moves the data away or etcd purges its oldest WAL file. */
 async function lookUntilStill(place: DataPlace, signal: AbortSignal): Promise<DataState> {
   for (let again = 3; ; again--) {
     try {
@@ -76,45 +79,48 @@ async function lookInside({ dataDir, walDir }: DataPlace, signal: AbortSignal): 
     walDir,
     exists: await exists(dataDir),
     data: present || (await isInterrupted(dataDir)) || (walDir !== undefined && (await isInterrupted(walDir))) ? 'present' : 'none',
-    // Read last: it fails if the data was moved away, which would look like damage.
+    // Read the identity last. It fails if the data was moved away, which would otherwise look like damage.
     identity: present ? await identityOf(walFolder, wal) : undefined,
     usedBy,
     damage,
   };
 }
 
-/** The member whose log is there. Only reads. @throws if this user may not read it, or the disk does not answer soon */
+/**
+ * Reads which member wrote the WAL, without changing anything.
+ * @throws if this user may not read the WAL, or the disk does not respond in time
+ */
 export async function writerOf(place: DataPlace): Promise<Identity> {
   const folder = walFolderOf(place);
   return fromDisk(folder, async () => identityOf(folder, await walFiles(folder)), { limitMs: WRITER_MS });
 }
 
-/** Reads the oldest file of the log: each begins with the identity, and only the newest may be damaged or preallocated. */
+/** Reads the oldest WAL file. Every file starts with the identity, and only the newest can be damaged or preallocated. */
 async function identityOf(folder: string, [first]: readonly string[]): Promise<Identity> {
   if (first === undefined) return { kind: 'unknown', reason: 'there is no write-ahead log' };
   return identityIn(await headOf(join(folder, first), WAL_HEAD_BYTES));
 }
 
 /**
- * Moves data and write-ahead log to `NAME.replaced-STAMP` beside them. Leaves an empty directory with owner, mode and SELinux
- * label of the old one. After an interruption it moves the rest. If the directory is a mount point, its content moves to a
- * folder inside.
+ * Moves the data and the write-ahead log to a sibling directory `NAME.replaced-STAMP`. Leaves an empty directory with
+ * the owner, mode and SELinux label of the old one. Resumes an interrupted move. If the directory is a mount point, its
+ * content moves to a subdirectory.
  * @param stamp for example `20261123T010203Z`
- * @returns the new places
- * @throws WardenError `refused` while a process uses them, `disk-failed`
+ * @returns the new paths
+ * @throws WardenError `refused` while a process uses the data, `disk-failed`
  */
 export async function moveData(place: DataPlace, stamp: string, signal: AbortSignal): Promise<string[]> {
   const { dataDir, walDir } = place;
   const usedBy = await findProcessUsing([join(dataDir, 'member', 'snap'), walFolderOf(place)], signal);
-  if (usedBy !== undefined) throw new WardenError('refused', `${dataDir} is in use: ${usedBy}`, { hint: 'stop that etcd first' });
-  const hint = 'nothing was deleted. Move it by hand, and run the same command again';
+  if (usedBy !== undefined) throw new WardenError('refused', `${dataDir} is in use: ${usedBy}`, { hint: 'stop that etcd process first' });
+  const hint = 'nothing was deleted. Move the data manually, then rerun the command';
   const obstacle = await whyNotMove(dataDir);
   if (obstacle !== undefined) throw new WardenError('refused', obstacle, { hint: 'nothing was moved or deleted' });
   const noLog = walDir === undefined ? undefined : await whyNoNewLog(walDir);
   if (noLog !== undefined) throw new WardenError('refused', noLog.message, { hint: noLog.hint });
   return onDisk(`cannot move the old data in ${dataDir}`, hint, signal, async () => [
     ...(await moveFolder(dataDir, () => contentOf(dataDir, 'member'), stamp, signal)),
-    // The log comes last, because it identifies the data.
+    // The WAL moves last, because it identifies the data.
     ...(walDir === undefined ? [] : await moveFolder(walDir, () => walFiles(walDir), stamp, signal)),
   ]);
 }
@@ -131,9 +137,9 @@ async function moveFolder(
   if (names.length === 0) return [];
   const suffix = `.replaced-${stamp}`;
   if (await canRename(folder)) {
-    const renames = new Renames('its old data was moved away');
+    const renames = new Renames('the old data was being moved away');
     try {
-      // First create the new folder: if that fails, nothing has moved.
+      // Create the new directory first, so that nothing has moved if that fails.
       await makeLike(folder, next, signal);
       renames.onUndo(() => rmdir(next));
       const to = await renames.setAside(folder, `${folder}${suffix}`);
@@ -145,7 +151,7 @@ async function moveFolder(
       if (!FIXED.has(codeOf(failure))) throw failure;
     }
   }
-  const renames = new Renames('its old data was moved away');
+  const renames = new Renames('the old data was being moved away');
   try {
     return [await renames.setContentAside(folder, names, join(folder, `${basename(folder)}${suffix}`))];
   } catch (error) {
@@ -153,17 +159,20 @@ async function moveFolder(
   }
 }
 
-/** The content of a link or a mount point moves to a folder inside, and they stay. */
+/** A symlink or a mount point stays in place, and its content moves to a subdirectory. */
 async function canRename(folder: string): Promise<boolean> {
   return !(await lstat(folder)).isSymbolicLink() && mountIn(await realpath(folder), await readMounts()) === undefined;
 }
 
-/** @returns why this user cannot move it; undefined if nothing is in the way. Changes nothing. */
+/**
+ * Checks whether this user can move the directory, without changing anything.
+ * @returns the obstacle, or undefined if there is none
+ */
 export async function whyNotMove(folder: string): Promise<string | undefined> {
   if (!(await exists(folder))) return undefined;
   const inner = mountIn(join(await realpath(folder), 'member'), await readMounts());
   if (inner !== undefined)
-    return `${folder} cannot be moved: ${inner} is a mount point, and its old data would be back after the next boot. Mount that disk elsewhere, and start etcd with --wal-dir`;
+    return `${folder} cannot be moved: ${inner} is a mount point, and its old data would reappear after the next boot. Mount that disk elsewhere, and start etcd with --wal-dir`;
   if ((await canRename(folder)) && (await whyNotWrite(dirname(folder))) === undefined) return undefined;
   const reason = await whyNotWrite(folder);
   return reason && `${folder} cannot be moved (${reason})`;
@@ -174,12 +183,12 @@ export interface Refusal {
   readonly hint: string;
 }
 
-/** etcd fills its first log file and the next one with zeros, 64 MB each. */
+/** etcd preallocates its first two WAL files, 64 MB each. */
 const NEW_LOG_BYTES = 128_000_000;
 
 /**
- * @param bytes size of the database that the other members will send
- * @returns why etcd could not begin anew in this place, also after the old data was moved away in it
+ * @param bytes the size of the database that the other members will send
+ * @returns why etcd could not start with empty data at this location, even after the old data has been moved aside
  */
 export async function whyNotAnew(place: DataPlace, bytes: number, signal: AbortSignal): Promise<Refusal | undefined> {
   return fromDisk(place.dataDir, () => lookForObstacle(place, bytes), { signal, limitMs: WRITER_MS });
@@ -192,22 +201,22 @@ async function lookForObstacle({ dataDir, walDir }: DataPlace, bytes: number): P
   const needed = bytes + (walDir === undefined ? NEW_LOG_BYTES : 0);
   if (free === undefined || free >= needed) return undefined;
   return {
-    message: `the disk of ${dataDir} has ${formatBytes(free)} free, but a copy of the others' data needs ${formatBytes(needed)}`,
-    hint: 'free some space: the old data stays on this disk. If nothing but the full disk was wrong, start its etcd instead, which keeps its data',
+    message: `the disk of ${dataDir} has ${formatBytes(free)} free, but a copy of the cluster's data needs ${formatBytes(needed)}`,
+    hint: 'free up space: the old data stays on this disk. If the full disk was the only problem, start etcd on this member instead, which keeps its data',
   };
 }
 
 /**
- * etcd removes this directory before it begins a new log (server/storage/wal/wal.go, renameWAL). In a mount point that fails, and an old
- * log that was moved to a folder inside is lost.
+ * etcd removes this directory before it creates a new WAL (server/storage/wal/wal.go, renameWAL). On a mount point that
+ * fails, and an old WAL that was moved to a subdirectory is lost.
  */
 async function whyNoNewLog(walDir: string): Promise<Refusal | undefined> {
   if (!(await exists(walDir))) return undefined;
   const real = await realpath(walDir);
   if (!(await readMounts()).some(({ path }) => path === real)) return undefined;
   return {
-    message: `etcd cannot begin a new log in ${walDir}, because that is a mount point`,
-    hint: `start this etcd with a folder inside of it, ${command('--wal-dir', join(walDir, 'wal'))}, and name that here too. The old log can stay`,
+    message: `etcd cannot create a new write-ahead log in ${walDir}, because it is a mount point`,
+    hint: `start this etcd with a subdirectory, ${command('--wal-dir', join(walDir, 'wal'))}, and pass the same path to this command. The old write-ahead log can stay`,
   };
 }
 
@@ -215,7 +224,7 @@ function nextOf(folder: string): string {
   return `${folder}.next-by-etcd-warden`;
 }
 
-/** The old folder was moved away, but the new one is not in its place. An etcd without root rights could not create it. */
+/** Whether the old directory was moved away but the new one is not in place yet. An etcd without root privileges could not create it. */
 async function isInterrupted(folder: string): Promise<boolean> {
   return !(await exists(folder)) && (await exists(nextOf(folder)));
 }
@@ -233,7 +242,7 @@ async function makeLike(folder: string, next: string, signal: AbortSignal): Prom
   }
 }
 
-/** @returns the name of a folder in `folder`, unless it is empty */
+/** @returns the name of the subdirectory of `folder`, unless that subdirectory is empty */
 async function contentOf(folder: string, name: string): Promise<readonly string[]> {
   return (await list(join(folder, name))).length === 0 ? [] : [name];
 }

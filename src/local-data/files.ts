@@ -1,12 +1,12 @@
-/** Looks at files of etcd, and changes configuration files. */
+/** Inspects etcd's files and edits configuration files. */
 import { access, constants, copyFile, lstat, open, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { asError } from '../errors.ts';
 import { labelLike } from '../store/local/label.ts';
 import { giveTo, ownerLike } from './owner.ts';
 
-/** For a missing right to set the SELinux label of the replaced file. */
-export const LABEL_HINT = 'nothing was moved or changed; run it as root in a domain that may relabel files';
+/** The hint for a missing permission to set the SELinux label of the replaced file. */
+export const LABEL_HINT = 'nothing was moved or changed; run the command as root in an SELinux domain that may relabel files';
 
 export async function exists(path: string): Promise<boolean> {
   return stat(path).then(
@@ -18,7 +18,7 @@ export async function exists(path: string): Promise<boolean> {
   );
 }
 
-/** A link that leads nowhere takes a name too. */
+/** Finds an unused name. A dangling symlink also occupies a name. */
 export async function freeName(wanted: string): Promise<string> {
   for (let number = 1; ; number += 1) {
     const name = number === 1 ? wanted : `${wanted}-${number}`;
@@ -26,7 +26,10 @@ export async function freeName(wanted: string): Promise<string> {
   }
 }
 
-/** @returns the code of the error, also for read-only disks and immutable folders; undefined if this user can write there */
+/**
+ * Also detects read-only disks and immutable directories.
+ * @returns the error code, or undefined if this user can write there
+ */
 export async function whyNotWrite(folder: string): Promise<string | undefined> {
   return access(folder, constants.W_OK | constants.X_OK).then(
     () => undefined,
@@ -50,7 +53,7 @@ export async function keepCopy(path: string, wanted: string): Promise<string> {
   return to;
 }
 
-/** Keeps owner, mode and SELinux label; a crash leaves the old or the new file. */
+/** Preserves the owner, mode and SELinux label. A crash leaves either the old or the new file. */
 export async function replaceFile(path: string, text: string, signal: AbortSignal): Promise<void> {
   await putComplete(path, path, async (next) => {
     await writeFile(next, text, { flag: 'wx', mode: 0o600 });
@@ -69,7 +72,7 @@ export async function moveFile(from: string, to: string): Promise<void> {
   }
 }
 
-/** The kubelet ignores the temporary name, which begins with a dot. */
+/** The kubelet ignores the temporary file, because its name starts with a dot. */
 async function putComplete(path: string, like: string, write: (next: string) => Promise<void>): Promise<void> {
   const before = await stat(like);
   const next = join(dirname(path), `.${basename(path)}.${process.pid}.next`);

@@ -1,7 +1,7 @@
 /**
- * Finds out whether a process uses a directory. A running etcd locks its database (flock) and its newest WAL files (OFD locks).
- * Each of the three ways misses some processes. /proc/PID/fd shows only processes that this user may inspect.
- * /proc/locks shows no flock of a process in another PID namespace. flock(1) may be missing.
+ * Determines whether a process uses a directory. A running etcd locks its database (flock) and its newest WAL files
+ * (OFD locks). Each of the three methods misses some processes: /proc/PID/fd shows only processes that this user may
+ * inspect, /proc/locks omits the flocks of processes in other PID namespaces, and flock(1) may not be installed.
  */
 import { execFile } from 'node:child_process';
 import { readdirSync, readlinkSync } from 'node:fs';
@@ -28,7 +28,7 @@ export async function findProcessUsing(folders: readonly string[], signal: Abort
 /** @returns undefined when no process was found */
 export async function identifyProcessUsing(folders: readonly string[], signal: AbortSignal): Promise<UsingProcess | undefined> {
   const files = (await Promise.all(folders.map(lockedByEtcd))).flat();
-  // They are read quickly, and name nearly every etcd.
+  // Check the locks first: they are fast to read and identify nearly every etcd.
   const { named, unnamed } = await locksOn(files);
   const identified = named ?? (await openFileIn(folders, signal));
   if (identified !== undefined) return identified;
@@ -51,7 +51,7 @@ export function parseLocks(text: string): readonly { readonly pid: string; reado
   });
 }
 
-/** `unnamed`: an OFD lock, or one of a process that has ended and lives on in its children. */
+/** `unnamed` describes an OFD lock, or a lock whose process has exited and whose children inherited it. */
 async function locksOn(files: readonly string[]): Promise<{ readonly named?: UsingProcess; readonly unnamed?: string }> {
   const locks = parseLocks(await readFile('/proc/locks', 'utf8').catch(() => ''));
   if (locks.length === 0) return {};
@@ -60,7 +60,7 @@ async function locksOn(files: readonly string[]): Promise<{ readonly named?: Usi
   for (const path of files) {
     const found = await stat(path).catch(() => undefined);
     if (found === undefined) continue;
-    // On btrfs and overlays, stat returns another device than /proc/locks, which names the device of the mount.
+    // On btrfs and overlayfs, stat returns a different device than /proc/locks, which shows the device of the mount.
     const names = [deviceOf(found.dev), mountOf(path, mounts)?.device].map((device) => `${device}:${found.ino}`);
     const lock = locks.find(({ file }) => names.includes(file));
     if (lock === undefined) continue;
@@ -91,13 +91,16 @@ async function openFileIn(folders: readonly string[], signal: AbortSignal): Prom
 }
 
 interface OpenFile {
-  /** As its process sees it. */
+  /** The path as seen by the process that has the file open. */
   readonly path: string;
-  /** The same file for us, below /proc. */
+  /** The path of the same file for this process, under /proc. */
   readonly link: string;
 }
 
-/** Not in other threads: that would take a hundred times longer for the thousands of files of a machine, and /proc needs no disk. */
+/**
+ * Synchronous on purpose: the thread pool would be a hundred times slower for the thousands of open files on a host,
+ * and /proc needs no disk I/O.
+ */
 function openFilesOf(pid: string): readonly OpenFile[] {
   const folder = `/proc/${pid}/fd`;
   try {
@@ -107,7 +110,7 @@ function openFilesOf(pid: string): readonly OpenFile[] {
       return path === undefined ? [] : [{ link, path }];
     });
   } catch {
-    return []; // it has ended, or belongs to another user
+    return []; // the process has exited or belongs to another user
   }
 }
 
@@ -119,7 +122,7 @@ function linkAt(path: string): string | undefined {
   }
 }
 
-/** In a container, the same path can be another file: each etcd there may use /var/lib/etcd. */
+/** In a container, the same path can be a different file: every containerized etcd may use /var/lib/etcd. */
 async function isOurs({ path, link }: OpenFile): Promise<boolean> {
   if (path.endsWith(' (deleted)')) return true;
   const [ours, theirs] = await Promise.all([path, link].map((one) => stat(one, { bigint: true }).catch(() => undefined)));
@@ -136,7 +139,7 @@ async function heldByFlock(files: readonly string[], signal: AbortSignal): Promi
       const options = { env: { PATH: process.env['PATH'] }, timeout: FLOCK_TIMEOUT_MS, signal };
       execFile('flock', ['-n', '-s', path, 'true'], options, (error) => resolve(error === null ? 0 : Number(error.code)));
     });
-    if (code === HELD) return `a process that /proc does not show holds the lock on ${path}`;
+    if (code === HELD) return `a process that is not visible in /proc holds the lock on ${path}`;
   }
   return undefined;
 }

@@ -12,7 +12,7 @@ const TEXT = [
 ].join('\n');
 
 describe('mounts', () => {
-  test('are read with their device as locks print it, and names with blanks', () => {
+  test('are parsed with the device format of /proc/locks, and with spaces in paths', () => {
     expect(parseMounts(TEXT)).toEqual([
       { path: '/', device: 'fe:00', type: 'ext4' },
       { path: '/var/lib/etcd', device: '00:17', type: 'tmpfs' },
@@ -21,14 +21,14 @@ describe('mounts', () => {
     ]);
   });
 
-  test('the one that a path lies on is the deepest, and of two in one place the later', () => {
+  test('a path belongs to the deepest mount, and to the later of two at the same path', () => {
     const mounts = parseMounts(TEXT);
     expect(mountOf('/var/lib/etcd/member', mounts)?.device).toBe('00:2b');
     expect(mountOf('/var/lib/etcd2', mounts)?.device).toBe('fe:00');
     expect(mountOf('/', [])).toBeUndefined();
   });
 
-  test('of this machine include the root, and none where there is no /proc', async () => {
+  test('of this host include the root, and are empty without /proc', async () => {
     expect((await readMounts()).map(({ path }) => path)).toContain('/');
     expect(await readMounts('/nowhere')).toEqual([]);
   });
@@ -44,7 +44,7 @@ describe('mounts', () => {
   });
 });
 
-test('locks are read with who holds them, and not those who wait', () => {
+test('locks are parsed with their holders, and waiters are skipped', () => {
   const text = [
     '1: FLOCK  ADVISORY  WRITE 4711 fd:01:1835012 0 EOF',
     '1: -> FLOCK  ADVISORY  WRITE 4712 fd:01:1835012 0 EOF',

@@ -1,13 +1,13 @@
-/** Reads where file systems are mounted. A mount point cannot be replaced by a rename, and /proc/locks names the device of the mount. */
+/** Reads the mount table. A mount point cannot be replaced by a rename, and /proc/locks shows the device of the mount. */
 import { readFile } from 'node:fs/promises';
 
 export interface Mount {
   readonly path: string;
-  /** In the form of /proc/locks, `fd:01`: both parts in hex with at least two digits. */
+  /** The device in the format of /proc/locks, `fd:01`: both parts in hex with at least two digits. */
   readonly device: string;
-  /** Of the file system, such as `ext4`. */
+  /** The file system type, such as `ext4`. */
   readonly type: string;
-  /** A single file that was mounted, and then deleted at its source. */
+  /** Set for a bind-mounted file whose source was deleted. */
   readonly isDeleted?: true;
 }
 
@@ -16,8 +16,8 @@ export async function readMounts(file = '/proc/self/mountinfo'): Promise<readonl
 }
 
 /**
- * The third field is major:minor, the fourth the source, with `//deleted` at its end after a deletion, the fifth the path, with special
- * characters in octal, and the one after `-` the type, see proc(5).
+ * The third field is major:minor. The fourth is the source, which ends in `//deleted` after a deletion. The fifth is
+ * the path, with special characters in octal. The field after `-` is the type. See proc(5).
  */
 export function parseMounts(text: string): readonly Mount[] {
   return text.split('\n').flatMap((line) => {
@@ -40,7 +40,7 @@ export function formatDevice(major: number, minor: number): string {
   return `${major.toString(16).padStart(2, '0')}:${minor.toString(16).padStart(2, '0')}`;
 }
 
-/** Several mounts can have the same path. Then the last one counts, because it hides the others. */
+/** If several mounts have the same path, the last one wins, because it hides the others. */
 export function mountOf(path: string, mounts: readonly Mount[]): Mount | undefined {
   return mounts
     .filter((mount) => isWithin(path, mount.path))
@@ -48,14 +48,14 @@ export function mountOf(path: string, mounts: readonly Mount[]): Mount | undefin
 }
 
 /**
- * A mount in a directory moves along when that is renamed. After the next boot it is back at its old path, and hides the new data
- * there with the old.
+ * A mount inside a directory moves along when the directory is renamed. After the next boot it returns to its old path,
+ * where its old data hides the new data.
  */
 export function mountIn(folder: string, mounts: readonly Mount[]): string | undefined {
   return mounts.find(({ path }) => isWithin(path, folder))?.path;
 }
 
-/** Whether `path` is `folder` or is below it. Both must be absolute and without links. */
+/** Whether `path` is `folder` or is below it. Both must be absolute and free of symlinks. */
 export function isWithin(path: string, folder: string): boolean {
   return path === folder || path.startsWith(folder === '/' ? '/' : `${folder}/`);
 }

@@ -1,4 +1,4 @@
-/** Gives files to the user of etcd, who on most machines has an own account. */
+/** Transfers file ownership to the etcd user, which is a dedicated account on most hosts. */
 import type { Stats } from 'node:fs';
 import { chmod, lchown, lstat, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,17 +17,20 @@ export function ourselves(): Owner {
   return { uid: process.geteuid?.() ?? 0, gid: process.getegid?.() ?? 0 };
 }
 
-/** Only root may give files to another user. */
+/** Only root may transfer files to another user. */
 export function mayGiveTo({ uid, gid }: Owner): boolean {
   return isRoot() || (uid === process.getuid?.() && [process.getgid?.(), ...(process.getgroups?.() ?? [])].includes(gid));
 }
 
-/** The owner of a replaced file, as far as this user may give files to that one. */
+/** The owner for a replacement file: the old owner if this user may assign it, otherwise this user. */
 export function ownerLike(old: Owner): Owner {
   return mayGiveTo(old) ? old : ourselves();
 }
 
-/** Changes the owner of a file, or of a folder and everything in it. @param like its mode is copied too */
+/**
+ * Changes the owner of a file, or of a directory recursively.
+ * @param like the file whose mode is copied too
+ */
 export async function giveTo(path: string, { uid, gid }: Owner, like: Pick<Stats, 'mode'> | undefined): Promise<void> {
   try {
     const us = ourselves();
@@ -38,6 +41,6 @@ export async function giveTo(path: string, { uid, gid }: Owner, like: Pick<Stats
     }
     if (like !== undefined) await chmod(path, like.mode & 0o7777);
   } catch (error) {
-    throw await diskError(error, 'give away', path, 0);
+    throw await diskError(error, 'change the owner of', path, 0);
   }
 }

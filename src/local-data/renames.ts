@@ -1,4 +1,7 @@
-/** Moves data directories. The moves survive a power loss in order, and can be undone in reverse. Nothing is ever deleted. */
+/**
+ * Moves data directories. The moves are durable in order across a power loss, and can be undone in reverse order.
+ * Nothing is ever deleted.
+ */
 import type { Stats } from 'node:fs';
 import { link, lstat, mkdir, rename, rmdir, stat, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
@@ -8,16 +11,16 @@ import { syncFolder } from '../store/local/folders.ts';
 import { freeName } from './files.ts';
 import { giveTo, ownerLike } from './owner.ts';
 
-/** Errors of file systems without hard links. */
+/** Error codes of file systems that do not support hard links. */
 const NO_LINKS: ReadonlySet<string> = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK']);
 
 export class Renames {
-  /** New places of what was moved away. */
+  /** The new paths of everything that was moved away. */
   readonly kept: string[] = [];
   readonly #undo: (() => Promise<unknown>)[] = [];
   readonly #work: string;
 
-  /** @param work for errors, such as `the restore was being built` */
+  /** @param work describes the operation in errors, such as `the restore was being built` */
   constructor(work: string) {
     this.#work = work;
   }
@@ -26,7 +29,10 @@ export class Renames {
     this.#undo.push(step);
   }
 
-  /** Renames an old file or directory in its folder. @returns the new path */
+  /**
+   * Renames an old file or directory within its parent directory.
+   * @returns the new path
+   */
   async setAside(path: string, wanted: string): Promise<string> {
     const to = await freeName(wanted);
     await this.#move(path, to);
@@ -34,7 +40,11 @@ export class Renames {
     return to;
   }
 
-  /** Moves content of a directory that stays. @param names in the order in which they move. @returns the new directory, with the same owner */
+  /**
+   * Moves the content of a directory that stays in place.
+   * @param names the entries, in the order in which they are moved
+   * @returns the new directory, which has the same owner
+   */
   async setContentAside(folder: string, names: readonly string[], wanted: string): Promise<string> {
     const to = await freeName(wanted);
     try {
@@ -66,7 +76,10 @@ export class Renames {
     });
   }
 
-  /** @param cause the error that ended the work. @returns the error to throw, which also says when the undo failed */
+  /**
+   * @param cause the error that stopped the operation
+   * @returns the error to throw, which also reports a failed undo
+   */
   async undo(cause: unknown): Promise<Error> {
     try {
       for (const step of this.#undo.splice(0).toReversed()) await step();
@@ -75,13 +88,13 @@ export class Renames {
       const old = this.kept.length === 0 ? 'nothing was replaced' : `the old directories are in ${this.kept.join(', ')}`;
       return new WardenError(
         'disk-failed',
-        `${asError(cause).message}; and the old state could not be put back: ${asError(error).message}`,
+        `${asError(cause).message}; and the old state could not be restored: ${asError(error).message}`,
         { hint: `remove the new directories before you start any etcd; ${old}`, cause },
       );
     }
   }
 
-  /** Two folders may not reach the disk together. So a file has both names for a moment, and never none. */
+  /** Two directories may not be synced to disk together, so a file briefly has both names and never has none. */
   async #carry(from: string, to: string): Promise<void> {
     if (!(await lstat(from)).isFile()) return this.#move(from, to);
     try {
@@ -110,6 +123,6 @@ export class Renames {
 
 export function occupiedMeanwhile(path: string, work: string): WardenError {
   return new WardenError('refused', `${path} was changed while ${work}`, {
-    hint: 'another command or an etcd wrote there: stop it, then run the same command again',
+    hint: 'another command or an etcd process wrote there: stop it, then rerun the command',
   });
 }

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { removeFolder, temporaryFolder } from '../../test/support/watchdog.ts';
 import { runningDataPlaces } from './running.ts';
 
-test('the open files of an etcd tell its directories, also that of its log', () => {
+test('the open files of an etcd process reveal its data directory and its WAL directory', () => {
   const proc = temporaryFolder('proc');
   const processes = {
     10: ['etcd', '/var/lib/etcd/member/snap/db', '/var/lib/etcd/member/wal/0-0.wal'],

@@ -1,11 +1,11 @@
-/** Finds the data directories of the etcds that run on this machine, from their open files. */
+/** Finds the data directories of the etcd processes on this host from their open files. */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { DataPlace } from './data-dir.ts';
 
 const DATABASE = '/member/snap/db';
 
-/** Only of processes that this user may inspect. Paths are as the process sees them, which can be a container. */
+/** Covers only processes that this user may inspect. Paths are as the process sees them, possibly inside a container. */
 export function runningDataPlaces(proc = '/proc'): DataPlace[] {
   return namesIn(proc).flatMap((pid) => {
     if (!/^\d+$/.test(pid) || nameOf(join(proc, pid, 'comm')) !== 'etcd') return [];
@@ -24,7 +24,7 @@ function namesIn(folder: string): string[] {
   try {
     return readdirSync(folder);
   } catch {
-    return []; // it has ended, or belongs to another user
+    return []; // the process has exited or belongs to another user
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Reads one file of etcd's write-ahead log, and never writes to it. Frames, CRCs and the rule for a torn record are those
- * of etcd's server/storage/wal (decoder.go), equal from 3.4 to 3.7.
+ * Reads one file of etcd's write-ahead log, and never writes to it. Frames, CRCs and the rule for a torn record follow
+ * etcd's server/storage/wal (decoder.go), which is unchanged from 3.4 to 3.7.
  */
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { updateCrc32c } from '../mvcc/crc32c/crc32c.ts';
@@ -22,13 +22,13 @@ export interface LogRecord {
 }
 
 export interface Flaw {
-  /** `torn`: the last record was not written completely, which is usual after a crash. */
+  /** `torn` means that the last record was not written completely, which is normal after a crash. */
   readonly kind: 'torn' | 'damaged';
   readonly message: string;
 }
 
 export interface ReadFile {
-  /** The CRC at the end, with which the next file begins. */
+  /** The final CRC, with which the next file starts. */
   readonly crc: number;
   /** Why the rest of the file cannot be read. */
   readonly flaw: Flaw | undefined;
@@ -39,7 +39,7 @@ const WINDOW_BYTES = 2 ** 20;
 const SECTOR_BYTES = 512;
 
 /**
- * @param options.before the CRC at the end of the file before this one; undefined for the first one that is read
+ * @param options.before the final CRC of the previous file, or undefined for the first file that is read
  * @param options.isLast only the last file can end with a torn record
  */
 export async function readLogFile(
@@ -72,9 +72,9 @@ export async function readLogFile(
     const frame = held(from, length) ?? (await load(from, length));
     const isTorn = (): boolean => isLast && hasEmptySector(frame, from);
     const record = parseRecord(frame.subarray(0, bytes));
-    if (record === undefined) return flawed(isTorn() ? 'torn' : 'damaged', 'a record cannot be read');
+    if (record === undefined) return flawed(isTorn() ? 'torn' : 'damaged', 'a record cannot be parsed');
     if (record.type === CRC) {
-      if (crc !== 0 && record.crc !== crc) return flawed('damaged', 'the file does not continue the one before it');
+      if (crc !== 0 && record.crc !== crc) return flawed('damaged', 'the file does not continue the previous file');
       crc = record.crc;
     } else {
       const sum = updateCrc32c(crc, record.data);
@@ -116,7 +116,7 @@ function parseRecord(bytes: Buffer): { readonly type: number; readonly crc: numb
   }
 }
 
-/** A disk writes whole sectors. One that is still zero was never written. */
+/** A disk writes whole sectors, so a sector that is all zeros was never written. */
 function hasEmptySector(frame: Buffer, offset: number): boolean {
   for (let at = 0; at < frame.length;) {
     const end = Math.min(frame.length, at + SECTOR_BYTES - ((offset + at) % SECTOR_BYTES));
@@ -126,7 +126,7 @@ function hasEmptySector(frame: Buffer, offset: number): boolean {
   return false;
 }
 
-/** The fields of a small message that are numbers. */
+/** Returns the numeric fields of a small protobuf message. */
 export function numbersIn(bytes: Buffer): ReadonlyMap<number, bigint> | undefined {
   const found = new Map<number, bigint>();
   try {
@@ -140,15 +140,18 @@ export function numbersIn(bytes: Buffer): ReadonlyMap<number, bigint> | undefine
   }
 }
 
-/** The member that wrote a log. */
+/** The member that wrote a WAL. */
 export type Identity =
   | { readonly kind: 'known'; readonly memberId: bigint; readonly clusterId: bigint }
   | { readonly kind: 'unknown'; readonly reason: string };
 
-/** Enough for the first records of a file, one of which names member and cluster. */
+/** Covers the first records of a file, one of which holds the member ID and the cluster ID. */
 export const WAL_HEAD_BYTES = 4096;
 
-/** @param head the beginning of a `*.wal` file. Never throws. */
+/**
+ * Never throws.
+ * @param head the start of a `*.wal` file
+ */
 export async function identityIn(head: Buffer): Promise<Identity> {
   const file = { size: head.length, read: (at: number, length: number) => Promise.resolve(head.subarray(at, at + length)) };
   let ids: ReadonlyMap<number, bigint> | undefined;
@@ -157,5 +160,5 @@ export async function identityIn(head: Buffer): Promise<Identity> {
   });
   const [memberId, clusterId] = [ids?.get(1), ids?.get(2)];
   if (memberId !== undefined && clusterId !== undefined) return { kind: 'known', memberId, clusterId };
-  return { kind: 'unknown', reason: `its first records do not name the member${flaw === undefined ? '' : `: ${flaw.message}`}` };
+  return { kind: 'unknown', reason: `its first records do not identify the member${flaw === undefined ? '' : `: ${flaw.message}`}` };
 }

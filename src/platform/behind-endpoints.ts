@@ -1,6 +1,6 @@
 /**
- * Tells which etcds of this machine are behind the endpoints of a cluster. Several can have the same port: in containers, or each at an
- * address of its own.
+ * Determines which etcd processes on this host serve the endpoints of a cluster. Several can use the same port, in
+ * containers or on different addresses.
  */
 import { lookup } from 'node:dns/promises';
 import { readFile, stat } from 'node:fs/promises';
@@ -19,8 +19,9 @@ export function hasPortOf(process: EtcdProcess, endpoints: readonly string[]): b
 }
 
 /**
- * Those that certainly answer at an endpoint: they listen there, in the network that has the address. A forwarded port proves nothing.
- * @param root the folder of `processes`, /proc
+ * Returns the processes that certainly serve an endpoint: they listen on it, in the network namespace that has the
+ * address. A forwarded port proves nothing.
+ * @param root the /proc directory that `processes` were read from
  */
 export async function behindEndpoints(
   processes: readonly EtcdProcess[],
@@ -38,7 +39,7 @@ export async function behindEndpoints(
         if (isHere ? id !== here.id : !addresses.has(host)) return false;
         return listened(process).some((url) => portOf(url) === portOf(endpoint) && listensAt(hostOf(url), host));
       });
-      // Separate networks can have the same address.
+      // Separate network namespaces can have the same address.
       if (serving.length === 1) found.add(serving[0]!);
     }
   return found;
@@ -65,7 +66,7 @@ interface Network {
   readonly addresses: ReadonlySet<string>;
 }
 
-/** Every user may read these files, but not the link to the namespace. Each namespace has files of its own. */
+/** Every user may read these files, but not the namespace link. Each network namespace has its own files. */
 async function networkOf(process: string): Promise<Network> {
   const read = (name: string): Promise<string> => readFile(join(process, 'net', name), 'utf8').catch(() => '');
   const four = (await read('fib_trie')).matchAll(/\|-- ([\d.]+)\n\s+\/32 host LOCAL/g);
@@ -88,7 +89,7 @@ async function addressesOf(host: string): Promise<readonly string[]> {
   return found?.map(({ address, family }) => hostOf(family === 6 ? `[${address}]` : address)) ?? [];
 }
 
-/** In the one form that URLs have for an address, with brackets for IPv6. */
+/** Returns the host in canonical URL form, with brackets for IPv6. */
 function hostOf(url: string): string {
   const text = url.trim();
   const full = text.includes('://') ? text : `http://${text}`;

@@ -1,19 +1,19 @@
 /**
- * Reads the settings of the etcd processes on this machine: etcd does not tell them to clients. Those of other machines cannot be read, and a
- * container without the processes of its machine sees none.
+ * Reads the settings of the etcd processes on this host, because etcd does not report them to clients. Processes on
+ * other hosts cannot be read, and a container that does not share the host's PID namespace sees none.
  */
 import { readdir, readFile } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
 import { configFileOf, givenSettings, type UsedSettings, withConfigFile } from './settings.ts';
 
 export interface EtcdProcess extends UsedSettings {
-  /** Its folder in /proc. */
+  /** The process's directory in /proc. */
   readonly folder: string;
 }
 
-/** @param root another folder for tests */
+/** @param root replaces /proc in tests */
 export async function* etcdProcesses(root = '/proc'): AsyncGenerator<EtcdProcess> {
-  // Outside Linux there is no such folder.
+  // This directory exists only on Linux.
   for (const pid of await readdir(root).catch((): string[] => [])) {
     if (!/^\d+$/.test(pid)) continue;
     const folder = join(root, pid);
@@ -23,15 +23,15 @@ export async function* etcdProcesses(root = '/proc'): AsyncGenerator<EtcdProcess
 }
 
 async function settingsOf(process: string): Promise<UsedSettings | undefined> {
-  // A process can end at any time.
+  // A process can exit at any time.
   const words = ((await text(join(process, 'cmdline'))) ?? '').split('\0').slice(0, -1);
   if (!/(^|\/)etcd$/.test(words[0] ?? '')) return undefined;
-  // Restores and other tools ask for the version. Such a process serves nothing and has no data.
+  // Restores and other tools run etcd to query its version. Such a process serves nothing and has no data.
   if (words.slice(1).some((word) => /^--?(?:version|help|h)$/.test(word))) return undefined;
   const environment = await text(join(process, 'environ'));
   const given = givenSettings(words.slice(1), environment?.split('\0') ?? []);
   if (configFileOf(given) === undefined) return { settings: given, complete: environment !== undefined };
-  // The process may run in a container, with files of its own.
+  // The process may run in a container with its own file system.
   return withConfigFile(given, (file) => text(isAbsolute(file) ? join(process, 'root', file) : join(process, 'cwd', file)));
 }
 

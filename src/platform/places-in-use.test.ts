@@ -19,7 +19,7 @@ async function dataDirs(wanted: WantedEtcd): Promise<string[]> {
 
 const EVERYWHERE = '--listen-client-urls=http://0.0.0.0:2379';
 
-test('a running etcd tells where its data and its log are, if it serves an endpoint of the cluster', async () => {
+test('the data and WAL directories of a running etcd are found if it serves an endpoint of the cluster', async () => {
   fakeProcess(proc, 17, { words: ['etcd', '--name=m1', '--data-dir=/srv/m1', '--wal-dir=/fast/m1', EVERYWHERE] });
   fakeProcess(proc, 18, { words: ['etcd', '--listen-client-urls=http://10.0.0.1:2999', '--data-dir=/srv/other'] });
   expect(await placesInUse({ endpoints: ['http://10.0.0.1:2379'] }, proc)).toEqual([
@@ -27,13 +27,13 @@ test('a running etcd tells where its data and its log are, if it serves an endpo
   ]);
 });
 
-test('an etcd that only prints its version is no member', async () => {
+test('an etcd that only prints its version is not a member', async () => {
   fakeProcess(proc, 17, { words: ['etcd', '--data-dir=/srv/m1'], environment: [] });
   fakeProcess(proc, 18, { words: ['/usr/bin/etcd', '--version'], environment: [] });
   expect(await dataDirs({ endpoints: ['localhost:2379'] })).toEqual(['/srv/m1']);
 });
 
-test('of several etcds with the same port, only the one behind the endpoint counts', async () => {
+test('of several etcd processes with the same port, only the one behind the endpoint counts', async () => {
   fakeProcess(proc, 17, { words: ['etcd', '--data-dir=/local'] });
   fakeProcess(proc, 18, { words: ['etcd', '--data-dir=/lan', '--listen-client-urls=http://10.0.0.1:2379'] });
   fakeProcess(proc, 19, { words: ['etcd', '--data-dir=/pod', EVERYWHERE], addresses: ['10.244.0.5', '172.17.0.2'] });
@@ -44,11 +44,11 @@ test('of several etcds with the same port, only the one behind the endpoint coun
   expect(await at('10.0.0.1')).toEqual(['/lan']);
   expect(await at('10.244.0.5')).toEqual(['/pod']);
   expect(await at('10.244.0.5', '10.244.0.6')).toEqual(['/other-pod', '/pod']);
-  // Two networks have this address, one address has no etcd, and one is that of another machine.
+  // Two networks have the first address, the second has no etcd, and the third belongs to another host.
   expect(await at('172.17.0.2', '10.0.0.9', '10.0.0.2')).toEqual([]);
 });
 
-test('a log that can be read tells whether an etcd belongs to the cluster, also behind a forwarded port', async () => {
+test('a readable WAL shows whether an etcd belongs to the cluster, even behind a forwarded port', async () => {
   const log = (clusterId: bigint): Buffer => {
     const record = recordEncoder();
     return Buffer.concat([record(CRC), record(METADATA, Buffer.concat([numberField(1, 7n), numberField(2, clusterId)]))]);

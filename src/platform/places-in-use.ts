@@ -1,4 +1,4 @@
-/** Which data directories the running members of a cluster use on this machine. */
+/** Finds the data directories that the running members of a cluster use on this host. */
 import { realpath, stat } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
 import { hex } from '../etcd/ids.ts';
@@ -10,25 +10,28 @@ import { valueOf } from './settings.ts';
 export interface PlaceInUse {
   readonly member: string;
   readonly dataDir: string;
-  /** Undefined: inside the data directory. */
+  /** Undefined if the WAL is inside the data directory. */
   readonly walDir: string | undefined;
-  /** The folder in which this process finds these paths. The etcd can run in a container. */
+  /** The directory under which this process finds these paths, because etcd may run in a container. */
   readonly root: string;
 }
 
-/** Packages start etcd with this one. */
+/** The data directory that distribution packages start etcd with. */
 export const USUAL_DATA_DIR = '/var/lib/etcd';
 
-/** The cluster whose members are looked for: an etcd of another cluster does not count. */
+/** The cluster whose members to find. An etcd of a different cluster is ignored. */
 export interface WantedEtcd {
   readonly endpoints: readonly string[];
-  /** All that it has had, as etcd prints them. The log of an etcd names its cluster, but only root and etcd's own user can read it. */
+  /**
+   * All IDs that the cluster has had, as etcd prints them. The WAL contains the cluster ID, but only root and the etcd
+   * user can read it.
+   */
   readonly clusterIds?: readonly string[];
 }
 
 /**
- * Those of the etcd processes that this user may inspect.
- * @param root another folder than /proc, for tests
+ * Covers only the etcd processes that this user may inspect.
+ * @param root replaces /proc in tests
  */
 export async function placesInUse({ endpoints, clusterIds = [] }: WantedEtcd, root = '/proc'): Promise<PlaceInUse[]> {
   const processes: EtcdProcess[] = [];
@@ -68,7 +71,7 @@ async function clusterAt({ dataDir, walDir, root }: PlaceInUse): Promise<string 
 
 async function dataDirOf(process: EtcdProcess, member: string): Promise<string> {
   const given = valueOf(process, 'data-dir');
-  // The environment, which only etcd's own user and root can read, may name another one.
+  // The environment, which only root and the etcd user can read, may specify a different directory.
   return given === undefined && !process.complete ? USUAL_DATA_DIR : absolute(given || `${member}.etcd`, process);
 }
 

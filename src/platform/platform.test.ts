@@ -22,15 +22,15 @@ const detect = (): Promise<DetectedPlatform> => detectPlatform(new AbortControll
 const UNIT = '[Service]\nExecStart=/usr/bin/etcd --data-dir /srv/etcd --wal-dir=/srv/wal\n';
 const MANIFEST = 'spec:\n  containers:\n  - command:\n    - etcd\n    - --data-dir=/var/lib/etcd\n';
 
-describe('the platform of a machine', () => {
-  test('is plain where nothing speaks for another one', async () => {
+describe('the platform of a host', () => {
+  test('is plain when nothing indicates another platform', async () => {
     expect(await detect()).toEqual({
       platform: 'plain',
-      reason: 'this machine has no RKE2, k3s, kubeadm or systemd unit of etcd',
+      reason: 'this host has no RKE2, k3s, kubeadm or systemd unit for etcd',
     });
   });
 
-  test('is RKE2 or k3s whatever else is there, since they own their etcd', async () => {
+  test('is RKE2 or k3s regardless of what else is installed, because they own their etcd', async () => {
     await file('lib/systemd/system/etcd.service', UNIT);
     await file('etc/kubernetes/manifests/etcd.yaml', MANIFEST);
     await file('etc/rancher/k3s/k3s.yaml');
@@ -39,14 +39,14 @@ describe('the platform of a machine', () => {
     expect(await detect()).toEqual({ platform: 'rke2', reason: '/var/lib/rancher/rke2/server exists' });
   });
 
-  test('is kubeadm by the static pod of etcd, which tells where its data are', async () => {
+  test('is kubeadm when there is an etcd static pod, which specifies the data directory', async () => {
     await file('lib/systemd/system/etcd.service', UNIT);
     await file('etc/kubernetes/manifests/etcd.yaml', MANIFEST);
     expect(await detect()).toEqual({ platform: 'kubeadm', reason: '/etc/kubernetes/manifests/etcd.yaml exists', dataDir: '/var/lib/etcd' });
   });
 
   test.each(['v1.31.14/etcd', 'v1.31.14/etcd-joined', 'v1.37.2/etcd', 'v1.37.2/etcd-joined', 'v1.37.2/etcd-ipv6'])(
-    'is kubeadm by what kubeadm %s wrote',
+    'is kubeadm for the manifest that kubeadm %s wrote',
     async (written) => {
       await file('etc/kubernetes/manifests/etcd.yaml', await readFile(join(FIXTURES, `kubeadm-${written}.yaml`), 'utf8'));
       expect(await detect()).toMatchObject({ platform: 'kubeadm', dataDir: '/var/lib/etcd' });
@@ -54,14 +54,14 @@ describe('the platform of a machine', () => {
   );
 
   test.each(['manifests.before-restore/etcd.yaml', 'etcd.yaml.held-by-etcd-warden'])(
-    'is kubeadm still while a restore or a replacement keeps the static pod at %s',
+    'is still kubeadm while a restore or a replacement keeps the static pod at %s',
     async (path) => {
       await file(`etc/kubernetes/${path}`, MANIFEST);
       expect(await detect()).toMatchObject({ platform: 'kubeadm', reason: `/etc/kubernetes/${path} exists`, dataDir: '/var/lib/etcd' });
     },
   );
 
-  test("is systemd by a unit of etcd, the administrator's before the distribution's", async () => {
+  test("is systemd when there is an etcd unit, and the administrator's unit overrides the distribution's", async () => {
     await file('lib/systemd/system/etcd.service', UNIT);
     expect(await detect()).toEqual({
       platform: 'systemd',
@@ -74,7 +74,7 @@ describe('the platform of a machine', () => {
     expect(await detect()).toMatchObject({ unit: 'etcd-member', dataDir: '/data/etcd' });
   });
 
-  test('is not systemd by a unit that is masked, nor by one of another program', async () => {
+  test('is not systemd when the unit is masked or belongs to another service', async () => {
     await mkdir(join(root, 'etc/systemd/system'), { recursive: true });
     await symlink('/dev/null', join(root, 'etc/systemd/system/etcd.service'));
     await file('lib/systemd/system/etcd.service', UNIT);
@@ -82,14 +82,14 @@ describe('the platform of a machine', () => {
     expect(await detect()).toMatchObject({ platform: 'plain' });
   });
 
-  test('is systemd by the unit itself, not by a link for its alias', async () => {
+  test('is systemd with the unit itself, not with the symlink for its alias', async () => {
     await file('lib/systemd/system/etcd.service', UNIT);
     await mkdir(join(root, 'etc/systemd/system'), { recursive: true });
     await symlink('/lib/systemd/system/etcd.service', join(root, 'etc/systemd/system/etcd2.service'));
     expect(await detect()).toMatchObject({ unit: 'etcd' });
   });
 
-  test('is systemd as Debian sets it up, whose data are where the environment file says, and else where the unit does', async () => {
+  test('is systemd on Debian, where the environment file overrides the data directory of the unit', async () => {
     await file(
       'lib/systemd/system/etcd.service',
       '[Service]\nEnvironment=DAEMON_ARGS=\nEnvironment=ETCD_NAME=%H\nEnvironment=ETCD_DATA_DIR=/var/lib/etcd/default\nEnvironmentFile=-/etc/default/%p\n#ExecStart=/usr/bin/etcd --data-dir=/no\nExecStart=/usr/bin/etcd $DAEMON_ARGS\n',
@@ -103,7 +103,7 @@ describe('the platform of a machine', () => {
     expect(await detect()).not.toHaveProperty('form');
   });
 
-  test('is systemd with what was added to the unit: drop-ins in their order, files by a pattern, an empty list', async () => {
+  test('is systemd with overrides applied: ordered drop-ins, glob patterns and an empty list', async () => {
     await file('lib/systemd/system/etcd.service', '[Service]\nEnvironmentFile=/etc/old.env\nExecStart=/usr/bin/etcd\n');
     await file('etc/old.env', 'ETCD_DATA_DIR=/old\n');
     await file('etc/systemd/system/etcd.service.d/20-mine.conf', '[Service]\nEnvironmentFile=\nEnvironmentFile=/etc/etcd-*.env\n');
@@ -114,7 +114,7 @@ describe('the platform of a machine', () => {
     expect(await detect()).toMatchObject({ dataDir: '/two', walDir: '/wal' });
   });
 
-  test('is systemd with a configuration file, beside which etcd reads nothing else', async () => {
+  test('is systemd with a configuration file, which makes etcd ignore all other settings', async () => {
     await file(
       'etc/systemd/system/etcd.service',
       '[Service]\nEnvironment=ETCD_DATA_DIR=/no\nExecStart=/usr/bin/etcd --config-file /etc/etcd/etcd.conf.yml\n',
@@ -130,7 +130,7 @@ describe('the platform of a machine', () => {
     expect(await detect()).toMatchObject({ dataDir: '/data/etcd', walDir: '/data/wal' });
   });
 
-  test('is systemd with flags over several lines and apart from what they are set to', async () => {
+  test('is systemd with flags that span several lines and are separated from their values', async () => {
     await file(
       'lib/systemd/system/etcd.service',
       '[Service]\nExecStart=/usr/bin/etcd \\\n  --data-dir   /srv/etcd \\\n  --wal-dir \\\n  /srv/wal\n',
@@ -138,18 +138,18 @@ describe('the platform of a machine', () => {
     expect(await detect()).toMatchObject({ dataDir: '/srv/etcd', walDir: '/srv/wal' });
   });
 
-  test('a path that holds a variable is no path', async () => {
+  test('a path that contains a variable is ignored', async () => {
     await file('lib/systemd/system/etcd.service', '[Service]\nExecStart=/usr/bin/etcd --data-dir=${DATA}\n');
     expect(await detect()).toEqual({ platform: 'systemd', reason: 'etcd.service is in /lib/systemd/system', unit: 'etcd' });
   });
 
-  test('OpenShift is told to use its own procedure', async () => {
+  test('on OpenShift, the reason points to the OpenShift restore procedure', async () => {
     await file('etc/kubernetes/static-pod-resources/etcd-certs/x');
     await file('etc/kubernetes/manifests/etcd-pod.yaml');
     expect((await detect()).reason).toContain('cluster-restore.sh');
   });
 
-  test('is not looked for after an abort', async () => {
+  test('is not detected after an abort', async () => {
     await expect(detectPlatform(AbortSignal.abort(new Error('stop')), root)).rejects.toThrow('stop');
   });
 });

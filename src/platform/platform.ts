@@ -1,6 +1,6 @@
 /**
- * Finds out how etcd runs on this machine, from the files that each platform keeps.
- * No service manager is asked, because it may be down on a machine that is being repaired.
+ * Detects how etcd runs on this host from the files that each platform keeps. The service manager is not queried,
+ * because it may be down on a host under repair.
  */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -10,13 +10,13 @@ import { type Platform, TABLE } from './table.ts';
 export interface DetectedPlatform extends Places {
   readonly platform: Platform;
   readonly reason: string;
-  /** On systemd the name of the unit, without `.service`; `NAMESPACE/NAME` of a StatefulSet. */
+  /** The systemd unit name without `.service`, or `NAMESPACE/NAME` of a StatefulSet. */
   readonly unit?: string;
-  /** On systemd the file beside the unit that has settings of etcd. */
+  /** On systemd, the file besides the unit that contains etcd settings. */
   readonly settings?: string;
-  /** How most of them are written; undefined = as flags. */
+  /** How most settings are written. Undefined means as flags. */
   readonly form?: 'variable' | 'file';
-  /** An operator of OpenShift manages etcd, so its members must not be changed by hand. */
+  /** An OpenShift operator manages etcd, so its members must not be changed manually. */
   readonly openshift?: true;
 }
 
@@ -38,7 +38,7 @@ export async function detectPlatform(signal: AbortSignal, root = '/'): Promise<D
       return { platform, reason, ...(platform === 'kubeadm' ? placesIn((await readText(join(root, path))) ?? '') : {}) };
     }
   const found = await findEtcdUnit(root);
-  if (found === undefined) return { platform: 'plain', reason: 'this machine has no RKE2, k3s, kubeadm or systemd unit of etcd' };
+  if (found === undefined) return { platform: 'plain', reason: 'this host has no RKE2, k3s, kubeadm or systemd unit for etcd' };
   const { name, folder, ...places } = found;
   return { platform: 'systemd', reason: `${name}.service is in /${folder}`, unit: name, ...places };
 }

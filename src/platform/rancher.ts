@@ -1,6 +1,6 @@
 /**
- * RKE2 and k3s. Both run etcd inside their own service, and set the names, URLs and certificates of its members themselves. So a
- * data directory or a member that another program made is useless to them.
+ * RKE2 and k3s both run etcd inside their own service, and set the names, URLs and certificates of its members
+ * themselves. They cannot use a data directory or a member that another tool created.
  */
 import { command } from '../quote.ts';
 import type { NewSetting } from './settings.ts';
@@ -12,12 +12,12 @@ export interface Rancher {
   readonly unit: string;
   readonly config: string;
   readonly server: string;
-  /** Servers join here. */
+  /** The port on which servers join. */
   readonly port: number;
   readonly kubectl: string;
-  /** Ends containers, which outlive the service. */
+  /** The command that kills the containers, which outlive the service. */
   readonly kill: string | undefined;
-  /** Undefined: etcd runs inside the service. */
+  /** Undefined if etcd runs inside the service process. */
   readonly crictl: string | undefined;
 }
 
@@ -46,8 +46,8 @@ function placesOf<T extends Rancher['name']>(name: T): Pick<Rancher, 'config' | 
 }
 
 /**
- * Files in config.yaml.d are read after config.yaml, in alphabetical order. The `+` adds to the arguments of earlier files, and the
- * last value of an argument counts.
+ * Files in config.yaml.d are read after config.yaml, in alphabetical order. The `+` appends to the arguments from
+ * earlier files, and the last value of an argument wins.
  */
 export function changeRancher({ config, unit, crictl }: Rancher, settings: readonly NewSetting[]): string[] {
   const folder = `${config}.d`;
@@ -57,7 +57,7 @@ export function changeRancher({ config, unit, crictl }: Rancher, settings: reado
       ({ flag, value }) => `${command('printf', String.raw`etcd-arg+:\n- %s\n`, `${flag}=${value}`)} > ${folder}/zz-etcd-${flag}.yaml`,
     ),
     command('systemctl', 'restart', unit),
-    // The service is ready before the kubelet has restarted etcd, whose age this shows.
+    // The service is ready before the kubelet has restarted etcd. This command shows the age of the etcd container.
     ...(crictl === undefined ? [] : [`${crictl} ps --name '^etcd$'`]),
   ];
 }

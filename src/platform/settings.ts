@@ -1,13 +1,16 @@
-/** The settings of an etcd: flags, variables, or a configuration file, beside which etcd ignores the others. */
+/**
+ * Parses etcd settings from flags, environment variables or a configuration file. With a configuration file, etcd
+ * ignores the other two.
+ */
 
 export interface Setting {
   readonly name: string;
   readonly value: string;
-  /** `variable`: of the environment. `file`: of `--config-file`. */
+  /** `variable` is an environment variable, and `file` is the `--config-file`. */
   readonly source: 'flag' | 'variable' | 'file';
 }
 
-/** A flag of etcd without its dashes, and its new value. */
+/** An etcd flag without its dashes, and its new value. */
 export interface NewSetting {
   readonly flag: string;
   readonly value: string;
@@ -15,7 +18,7 @@ export interface NewSetting {
 
 export interface UsedSettings {
   readonly settings: readonly Setting[];
-  /** False if only another user may read the environment or the configuration file. */
+  /** False if this user may not read the environment or the configuration file. */
   readonly complete: boolean;
 }
 
@@ -23,7 +26,7 @@ export function variableOf(flag: string): string {
   return `ETCD_${flag.toUpperCase().replaceAll('-', '_')}`;
 }
 
-/** Both forms of the same settings. etcd refuses a setting that is in both. */
+/** Returns the settings both as flags and as environment variables. etcd rejects a setting that is given in both forms. */
 export function writtenSettings(settings: readonly (readonly [flag: string, value: string])[]): {
   readonly flags: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
@@ -34,7 +37,10 @@ export function writtenSettings(settings: readonly (readonly [flag: string, valu
   };
 }
 
-/** The value that etcd uses. Of several flags, the last one counts. @returns undefined for etcd's default */
+/**
+ * Returns the value that etcd uses. If a flag is repeated, the last one wins.
+ * @returns undefined for etcd's default
+ */
 export function valueOf({ settings }: Pick<UsedSettings, 'settings'>, name: string): string | undefined {
   return configFileOf(settings) === undefined ? latest(settings, name) : valueFrom('file', settings, name);
 }
@@ -43,7 +49,7 @@ export function configFileOf(settings: readonly Setting[]): string | undefined {
   return latest(settings, 'config-file') || undefined;
 }
 
-/** Flags come before variables. */
+/** Flags take precedence over environment variables. */
 function latest(settings: readonly Setting[], name: string): string | undefined {
   return valueFrom('flag', settings, name) ?? valueFrom('variable', settings, name);
 }
@@ -52,12 +58,15 @@ function valueFrom(source: Setting['source'], settings: readonly Setting[], name
   return settings.findLast((one) => one.name === name && one.source === source)?.value;
 }
 
-/** @param words the arguments of etcd. @param environment lines `NAME=value` */
+/**
+ * @param words the arguments of etcd
+ * @param environment lines of the form `NAME=value`
+ */
 export function givenSettings(words: readonly string[], environment: Iterable<string>): Setting[] {
   return [...settingsInWords(words), ...settingsInVariables(environment)];
 }
 
-/** Takes `--flag value`, `--flag=value` and `--flag`, with one or two dashes, as Go's flag package does. */
+/** Accepts `--flag value`, `--flag=value` and `--flag`, with one or two dashes, as Go's flag package does. */
 function settingsInWords(words: readonly string[]): Setting[] {
   return words.flatMap((word, index): Setting[] => {
     const [, name, value] = /^--?([a-z][^=]*)(?:=(.*))?$/s.exec(word) ?? [];
@@ -75,7 +84,7 @@ function settingsInVariables(environment: Iterable<string>): Setting[] {
 }
 
 /**
- * Adds what the configuration file says, if one is given.
+ * Adds the settings from the configuration file, if there is one.
  * @param read returns undefined for a file that this user may not read
  */
 export async function withConfigFile(
@@ -86,14 +95,17 @@ export async function withConfigFile(
   if (file === undefined) return { settings: given, complete: true };
   const content = await read(file);
   const found = content === undefined ? undefined : await settingsInFile(content);
-  // etcd still refuses flags that it does not know.
+  // etcd still rejects unknown flags.
   return {
     settings: [...(found ?? []), ...given.filter(({ name, source }) => source === 'flag' || name === 'config-file')],
     complete: found !== undefined,
   };
 }
 
-/** The file is YAML or JSON. Only settings at its top level count. @returns undefined if it is neither */
+/**
+ * The file is YAML or JSON. Only top-level settings count.
+ * @returns undefined if it is neither
+ */
 async function settingsInFile(content: string): Promise<Setting[] | undefined> {
   const { parse } = await import('yaml');
   try {

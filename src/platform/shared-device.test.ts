@@ -9,20 +9,20 @@ import { removeFolder, temporaryFolder } from '../../test/support/watchdog.ts';
 import { dataDirBeside, sharedDeviceWarning } from './shared-device.ts';
 
 describe('a device shared with etcd', () => {
-  test('is named with both folders', async () => {
+  test('is reported with both directories', async () => {
     const folder = join(tmpdir(), 'not', 'yet', 'made');
     expect(await sharedDeviceWarning(folder, tmpdir(), { endpoints: [] })).toContain(
       `the same device as etcd's data directory ${tmpdir()}`,
     );
   });
 
-  test('comes with the flag and the option that limit the speed, unless there is a limit', async () => {
+  test('is reported with the flag and the option for a rate limit, unless a limit is set', async () => {
     expect(await sharedDeviceWarning(tmpdir(), tmpdir(), { endpoints: [] })).toMatch(/--max-rate.*backup\.maxRate/);
     expect(await sharedDeviceWarning(tmpdir(), tmpdir(), { endpoints: [] }, 1_000_000)).toMatch(/Use another disk$/);
   });
 
-  test('is seen where etcd has its data directory from a variable, as packages start it', async () => {
-    // A process of that name, whose environment names a folder on this device, and a port that no real etcd beside the test has.
+  test('is detected when etcd gets its data directory from an environment variable, as packages start it', async () => {
+    // Start a process named etcd whose environment has a directory on this device and a port that no real etcd on this host uses.
     const url = 'http://127.0.0.1:1';
     const folder = mkdtempSync(join(tmpdir(), 'packaged-'));
     copyFileSync('/bin/sleep', join(folder, 'etcd'));
@@ -37,11 +37,11 @@ describe('a device shared with etcd', () => {
     }
   });
 
-  test('is not seen where the devices differ', async () => {
+  test('is not reported when the devices differ', async () => {
     expect(await sharedDeviceWarning(tmpdir(), '/proc', { endpoints: [] })).toBeUndefined();
   });
 
-  describe('is seen', () => {
+  describe('is detected', () => {
     let proc: string;
     beforeEach(() => {
       proc = temporaryFolder('proc');
@@ -71,12 +71,12 @@ describe('a device shared with etcd', () => {
       expect(await beside(proc)).toBe(dataDir);
     });
 
-    test('where etcd has its default, a folder beside which it was started', async () => {
+    test('when etcd uses its default data directory, under its working directory', async () => {
       fakeProcess(proc, 17, { words: ['etcd', '--name=m1'], environment: [] });
       expect(await beside(proc)).toMatch(/\/17\/files\/m1\.etcd$/);
     });
 
-    test('but not an etcd of other ports', async () => {
+    test('but not for an etcd on other ports', async () => {
       fakeProcess(proc, 17, { words: ['etcd', '--listen-client-urls', 'http://127.0.0.1:12379', '--data-dir', dataDir] });
       expect(await beside(proc)).toBeUndefined();
     });

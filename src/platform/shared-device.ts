@@ -1,6 +1,6 @@
 /**
- * Finds out whether a folder is on the disk that an etcd of this machine writes to. Large writes there
- * slow down the fsync of etcd's log, which has cost leader elections. ionice does not help: it does not govern fsync.
+ * Determines whether a directory is on the disk that an etcd on this host writes to. Large writes there slow down
+ * etcd's WAL fsync, which has caused leader elections. ionice does not help, because it does not apply to fsync.
  */
 import { stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -20,8 +20,8 @@ export async function sharedDeviceWarning(
 
 /**
  * @param configured the configured data directory
- * @param root another folder than /proc, for tests
- * @returns the data directory of an etcd on the device of `folder`
+ * @param root replaces /proc in tests
+ * @returns the data directory of an etcd on the same device as `folder`
  */
 export async function dataDirBeside(
   folder: string,
@@ -36,7 +36,7 @@ export async function dataDirBeside(
   return undefined;
 }
 
-/** Uses the nearest folder that exists, because a store's folder may not have been created yet. */
+/** Uses the nearest existing ancestor, because the store directory may not have been created yet. */
 async function deviceOf(path: string): Promise<number | undefined> {
   for (let at = resolve(path); ; at = dirname(at)) {
     try {

@@ -1,15 +1,18 @@
-/** Commands for the static pods of kubeadm. The kubelet runs a pod for every file in its folder, also for copies and half-written ones. */
+/**
+ * Commands for kubeadm static pods. The kubelet runs a pod for every file in its directory, including copies and
+ * partially written files.
+ */
 import { command } from '../quote.ts';
 import type { NewSetting } from './settings.ts';
 
 const MANIFESTS = '/etc/kubernetes/manifests';
-/** Not inside `manifests`, because some kubelets read its subfolders too. */
+/** This is outside `manifests`, because some kubelets also read its subdirectories. */
 export const PARKED = '/etc/kubernetes/manifests.before-restore';
 
-/** What {@link parkPods} prints. */
+/** The expected output of {@link parkPods}. */
 export const PODS_GONE = 'nothing; the last commands wait until the containers are gone';
 
-/** Moves manifests away and waits until the containers are gone. The kubelet looks every 20 s. */
+/** Moves the pod manifests away and waits until the containers are gone. The kubelet polls every 20 s. */
 export function parkPods(...pods: readonly string[]): string[] {
   return [
     `mkdir -p -m 0700 ${PARKED}`,
@@ -26,7 +29,7 @@ export function stopApiServers(): string[] {
   return parkPods('kube-apiserver', 'kube-controller-manager', 'kube-scheduler');
 }
 
-/** Starts the API server first, because the other two elect their leaders through it. */
+/** Starts the API server first, because the other two need it for leader election. */
 export function startApiServers(): string[] {
   return [
     ...unparkPods('kube-apiserver'),

@@ -1,15 +1,15 @@
-/** Changes settings of etcd where its systemd unit has them: flags, variables, or a configuration file. */
+/** Changes etcd settings wherever the systemd unit defines them: in flags, environment variables or a configuration file. */
 import { command } from '../quote.ts';
 import { type NewSetting, variableOf } from './settings.ts';
 import type { SettingsFile } from './systemd-unit.ts';
 
 interface Unit {
-  /** Without `.service`. */
+  /** The unit name without `.service`. */
   readonly unit?: string | undefined;
   readonly files?: readonly SettingsFile[];
 }
 
-/** Values are numbers, durations or words. */
+/** Values are numbers, durations or keywords. */
 const VALUE = '[0-9A-Za-z.]+';
 
 export function changeUnit(settings: readonly NewSetting[], { unit = 'etcd', files = [] }: Unit): string[] {
@@ -18,7 +18,7 @@ export function changeUnit(settings: readonly NewSetting[], { unit = 'etcd', fil
   return [...commands, ...(unitChanged ? ['systemctl daemon-reload'] : []), command('systemctl', 'restart', unit)];
 }
 
-/** etcd refuses to start with a setting that is both a flag and a variable. So a setting stays where it is. */
+/** etcd refuses to start if a setting is both a flag and an environment variable, so each setting is changed where it is defined. */
 function changeOf({ flag, value }: NewSetting, unit: string, files: readonly SettingsFile[]): string[] {
   const config = files.find(({ kind }) => kind === 'config');
   if (config !== undefined) return withLine(config, `${flag}:`, `${flag}: ${value}`);
@@ -39,7 +39,7 @@ function changeOf({ flag, value }: NewSetting, unit: string, files: readonly Set
   ];
 }
 
-/** Packages replace their units at each update. A copy in /etc overrides such a unit. */
+/** Package updates replace packaged units, so the change goes into a copy in /etc, which overrides the packaged unit. */
 function inPlace({ kind, path }: SettingsFile, pattern: string, value: string): string[] {
   const packaged = kind === 'unit' && /^(?:usr\/)?lib\//u.test(path);
   const own = packaged ? `/etc/systemd/system/${path.split('/').at(-1)!}` : `/${path}`;
@@ -49,7 +49,7 @@ function inPlace({ kind, path }: SettingsFile, pattern: string, value: string): 
   ];
 }
 
-/** Replaces the line that begins so, or adds it. The second expression ends the last line if its newline is missing. */
+/** Replaces the line with this prefix, or appends it. The second expression adds a missing newline to the last line. */
 function withLine({ path }: SettingsFile, beginning: string, line: string): string[] {
   return [command('sed', '-i', '-e', `/^${beginning}/d`, '-e', '$a\\', `/${path}`), `${command('echo', line)} >> ${command(`/${path}`)}`];
 }

@@ -1,43 +1,43 @@
-/** Finds the systemd unit that starts etcd, and the data directory that the unit uses, by reading files. */
+/** Finds the systemd unit that starts etcd, and its data directory, by reading files. */
 import { glob, readdir, readFile, readlink } from 'node:fs/promises';
 import { basename, join, relative } from 'node:path';
 
-/** The directories that etcd uses, as far as its settings name them. */
+/** The directories that etcd uses, if its settings specify them. */
 export interface Places {
   readonly dataDir?: string;
   readonly walDir?: string;
 }
 
 export interface EtcdUnit extends Places {
-  /** Without `.service`. */
+  /** The unit name without `.service`. */
   readonly name: string;
-  /** Relative to the root: `etc/systemd/system`. */
+  /** The unit directory relative to the root, such as `etc/systemd/system`. */
   readonly folder: string;
-  /** The file beside the unit that has settings of etcd, such as `/etc/default/etcd`. */
+  /** The file besides the unit that contains etcd settings, such as `/etc/default/etcd`. */
   readonly settings?: string;
   /** How most of the settings are written, unless they are flags. */
   readonly form?: 'variable' | 'file';
 }
 
-/** A unit in a later folder overrides one in an earlier folder. */
+/** A unit in a later directory overrides one in an earlier directory. */
 const UNIT_FOLDERS = ['lib/systemd/system', 'usr/lib/systemd/system', 'etc/systemd/system', 'run/systemd/system'];
 const SETTINGS = [
   ['dataDir', 'data-dir', 'ETCD_DATA_DIR'],
   ['walDir', 'wal-dir', 'ETCD_WAL_DIR'],
 ] as const;
-/** Between a flag and its value. A unit may spread a command over several lines. */
+/** Matches the separator between a flag and its value. A unit may spread a command over several lines. */
 const VALUE = '(?:=|(?:[ \\t]|\\\\\\n)+)';
 
-/** A file that the unit takes settings of etcd from. */
+/** A file from which the unit takes etcd settings. */
 export interface SettingsFile {
   readonly kind: 'unit' | 'drop-in' | 'environment' | 'config';
-  /** Relative to the root. */
+  /** The path relative to the root. */
   readonly path: string;
-  /** Without comments. */
+  /** The content without comments. */
   readonly text: string;
 }
 
-/** @returns undefined when there is no unit of etcd, or only a masked one */
+/** @returns undefined if there is no etcd unit, or only a masked one */
 export async function findEtcdUnit(root: string): Promise<EtcdUnit | undefined> {
   const found = await etcdUnitFiles(root);
   if (found === undefined) return undefined;
@@ -59,8 +59,8 @@ function formOf(files: readonly SettingsFile[]): Pick<EtcdUnit, 'form'> {
 }
 
 /**
- * The files of the unit that {@link findEtcdUnit} finds, in the order in which they override each other. With a configuration
- * file, etcd ignores flags and environment.
+ * Reads the files of the unit that {@link findEtcdUnit} finds, in override order. With a configuration file, etcd
+ * ignores flags and environment variables.
  */
 export async function etcdUnitFiles(
   root: string,
@@ -72,7 +72,7 @@ export async function etcdUnitFiles(
       if (name === undefined) continue;
       const content = await readText(join(root, folder, file));
       if (content === undefined || (await isAlias(join(root, folder, file)))) continue;
-      // A masked unit is a link to /dev/null and reads as empty. It hides the same unit in earlier folders.
+      // A masked unit is a symlink to /dev/null and reads as empty. It hides the same unit in earlier directories.
       if (content.trim() !== '') found = { name, folder, content };
       else if (found?.name === name) found = undefined;
     }
@@ -97,13 +97,19 @@ export async function etcdUnitFiles(
   return { name, folder, files: [...files, ...variables.flat()] };
 }
 
-/** `systemctl enable` makes a link for each `Alias=`, such as Debian's etcd2.service. The link of a masked unit leads to /dev/null. */
+/**
+ * `systemctl enable` creates a symlink for each `Alias=`, such as Debian's etcd2.service. The symlink of a masked unit
+ * points to /dev/null.
+ */
 async function isAlias(path: string): Promise<boolean> {
   const target = await readlink(path).catch(() => undefined);
   return target?.endsWith('.service') === true && basename(target) !== basename(path);
 }
 
-/** Reads the directories from a manifest or a unit. A flag wins over a variable, as in etcd, and the last one counts. */
+/**
+ * Extracts the directories from a pod manifest or a unit. As in etcd, a flag overrides an environment variable, and the
+ * last value wins.
+ */
 export function placesIn(content: string): Places {
   const lines = withoutComments(content);
   const places: { dataDir?: string; walDir?: string } = {};
@@ -114,7 +120,7 @@ export function placesIn(content: string): Places {
   return places;
 }
 
-/** systemd applies drop-ins of all folders sorted by name. A later folder overrides a file of the same name. */
+/** systemd applies the drop-ins from all directories sorted by name. A later directory overrides a file of the same name. */
 async function dropInsOf(root: string, name: string): Promise<string[]> {
   const files = new Map<string, string>();
   for (const folder of UNIT_FOLDERS) {

@@ -7,7 +7,7 @@ import { type PlatformName, TABLE } from './table.ts';
 
 const SETTINGS = [{ flag: 'quota-backend-bytes', value: '4294967296' }];
 
-test('a shell understands every command of every platform', () => {
+test('every command of every platform is valid shell syntax', () => {
   const lines = Object.entries(TABLE).flatMap(([name, row]) => {
     const machine = { platform: name as PlatformName, unit: 'etcd', files: [] };
     return [
@@ -26,13 +26,13 @@ test('a shell understands every command of every platform', () => {
   execFileSync('bash', ['-n'], { input: lines.join('\n') });
 });
 
-test('an etcd of kubeadm comes back after a restore that was given up', () => {
+test('a kubeadm etcd is started again after an abandoned restore', () => {
   const root = mkdtempSync(join(tmpdir(), 'warden-table-'));
   const folders = ['manifests', 'manifests.before-restore'].map((name) => join(root, name));
   for (const folder of folders) mkdirSync(folder);
   writeFileSync(join(folders[1]!, 'etcd.yaml'), '');
   const [first = ''] = TABLE.kubeadm.revive('');
-  // The second time, the manifest is in its place.
+  // On the second run, the manifest is already in place.
   for (let time = 0; time < 2; time += 1) execFileSync('sh', ['-c', first.replaceAll('/etc/kubernetes', root)]);
   expect(folders.map((folder) => existsSync(join(folder, 'etcd.yaml')))).toEqual([true, false]);
   rmSync(root, { recursive: true });

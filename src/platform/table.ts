@@ -1,4 +1,4 @@
-/** How each platform stops, starts, configures and finds an etcd. All steps for people take it from here. */
+/** Defines how each platform stops, starts, configures and locates etcd. All manual steps for operators are built from this table. */
 import { command } from '../quote.ts';
 import type { Step } from '../step.ts';
 import { changeRancher, K3S, type Rancher, RKE2 } from './rancher.ts';
@@ -8,20 +8,20 @@ import { changeManifest, PARKED, parkPods, PODS_GONE, unparkPods } from './stati
 import { changeUnit } from './systemd-change.ts';
 import type { SettingsFile } from './systemd-unit.ts';
 
-/** How etcd runs on a machine. */
+/** The ways in which etcd can run on a host. */
 export const PLATFORMS = ['systemd', 'kubeadm', 'rke2', 'k3s', 'plain'] as const;
-/** Only plans of restores know `statefulset`, because they are given its manifest. */
+/** Only restore plans support `statefulset`, because they are given its manifest. */
 export type Platform = (typeof PLATFORMS)[number] | 'statefulset';
 
-/** `plain`: a person starts etcd, or it is unknown how it is started. */
+/** `plain` means that an operator starts etcd manually, or that the start method is unknown. */
 export type PlatformName = Platform | 'openshift';
 
-/** A machine with a member. */
+/** A host that runs a member. */
 export interface Machine {
   readonly platform: PlatformName;
-  /** The systemd unit of etcd, without `.service`; `NAMESPACE/NAME` of a StatefulSet. */
+  /** The etcd systemd unit without `.service`, or `NAMESPACE/NAME` of a StatefulSet. */
   readonly unit?: string;
-  /** Of this unit, in the order in which they override each other. */
+  /** The files of this unit, in override order. */
   readonly files?: readonly SettingsFile[];
 }
 
@@ -32,40 +32,40 @@ interface Certificates {
 }
 
 export interface PlatformRow {
-  /** Any of these paths shows that a machine has this platform. Relative to the root. */
+  /** Any of these paths, relative to the root, identifies a host of this platform. */
   readonly signs: readonly string[];
-  /** Set if the platform restores its etcd, and replaces its members, only by a procedure of its own. */
+  /** Set if restores and member replacements must follow the platform's own procedure. */
   readonly rancher?: Rancher;
   /** On `plain`, only the user knows how etcd is started. */
   readonly stop: (unit: string) => { readonly commands: readonly string[]; readonly answer?: string; readonly notes?: readonly string[] };
   readonly start: (unit: string) => readonly string[];
-  /** Brings back an etcd that ended, although its platform should keep it running. */
+  /** Starts an etcd that has exited although the platform should keep it running. */
   readonly revive: (unit: string) => readonly string[];
-  /** Ends an etcd that hangs, and starts it again. */
+  /** Stops a hung etcd and starts it again. */
   readonly restart: (unit: string) => readonly string[];
-  /** Prints the last hour of its log, or all that there is. */
+  /** Prints the last hour of the etcd log, or the entire log. */
   readonly log: (unit: string) => string | undefined;
-  /** Commands on the machine of one member. They end with a restart of etcd. */
+  /** The commands to run on the host of one member. They end with an etcd restart. */
   readonly change?: (settings: readonly NewSetting[], machine: Machine) => readonly string[];
-  /** The platform changes and restarts all members itself. */
+  /** Set if the platform reconfigures and restarts all members itself. */
   readonly changeAll?: (rounds: readonly (readonly NewSetting[])[], machine: Machine) => Step[];
-  /** What to do once after all members were changed. */
+  /** The step that persists the change, run once after all members were changed. */
   readonly keepChange?: Step;
-  /** Comes before `continue only when all members answer`. */
+  /** Text that precedes the instruction to continue only when all members respond. */
   readonly settle?: string;
-  /** Of a client on the machine of a member. */
+  /** The client certificates on a member's host. */
   readonly certificates?: Certificates;
-  /** `etcdctl` with these certificates. Images of etcd have one, their machines usually do not. */
+  /** Builds an `etcdctl` command with these certificates. etcd images include etcdctl, but their hosts usually do not. */
   readonly etcdctl?: (...words: readonly string[]) => string;
   readonly install: (release: string) => string;
-  /** What etcd needs besides its data. No snapshot has it. */
+  /** What etcd needs besides its data. Snapshots do not contain these files. */
   readonly files: readonly { readonly what: string; readonly where: string }[];
 }
 
 function etcdFiles(certificates: string, settings: string): PlatformRow['files'] {
   return [
-    { what: "the PKI of etcd: the CA, and each member's server, peer and client certificates with their keys", where: certificates },
-    { what: 'the settings of etcd: quota, compaction, listen URLs, ...', where: settings },
+    { what: "the etcd PKI: the CA, and each member's server, peer and client certificates with their keys", where: certificates },
+    { what: 'the etcd settings: quota, compaction, listen URLs, ...', where: settings },
   ];
 }
 
@@ -107,7 +107,7 @@ function rancherRow(rancher: Rancher): PlatformRow {
     restart: () => byUnit.restart(unit),
     log: () => (crictl === undefined ? byUnit.log(unit) : podLog(crictl)),
     change: (settings) => changeRancher(rancher, settings),
-    ...(crictl === undefined ? {} : { settle: 'wait until crictl shows a new container of etcd, and ' }),
+    ...(crictl === undefined ? {} : { settle: 'wait until crictl shows a new etcd container, and ' }),
     certificates,
     etcdctl: localEtcdctl(certificates, crictl),
     install: (release) => `install a release of ${product} with etcd ${release}, restart it`,
@@ -118,10 +118,13 @@ function rancherRow(rancher: Rancher): PlatformRow {
   };
 }
 
-/** Also the rest of what a row does not say. */
+/** This row also supplies the defaults for the other rows. */
 const PLAIN: PlatformRow = {
   signs: [],
-  stop: () => ({ commands: [], notes: ['stop it in your usual way; `pgrep -ax etcd` prints nothing when all have stopped'] }),
+  stop: () => ({
+    commands: [],
+    notes: ['stop etcd in your usual way; `pgrep -ax etcd` prints nothing once all etcd processes have stopped'],
+  }),
   start: () => [],
   revive: () => [],
   restart: () => [],
@@ -154,21 +157,21 @@ export const TABLE: Readonly<Record<PlatformName, PlatformRow>> = {
     ],
     stop: () => ({ commands: parkPods('etcd'), answer: PODS_GONE }),
     start: () => unparkPods('etcd'),
-    // The kubelet keeps the pod running. So an unfinished restore has its manifest, or something is wrong with the kubelet.
+    // The kubelet keeps the pod running, so either an unfinished restore has moved the manifest away or the kubelet is unhealthy.
     revive: () => [`test -e /${MANIFEST} || ${unparkPods('etcd').join()}`, 'systemctl restart kubelet'],
     restart: () => ["crictl stop $(crictl ps -q --name '^etcd$')"],
     log: () => podLog('crictl'),
     change: changeManifest,
-    // kubeadm writes the manifest anew from its own configuration (ClusterConfiguration).
+    // kubeadm regenerates the manifest from its own configuration (ClusterConfiguration).
     keepChange: {
       title: 'add the settings to `etcd.local.extraArgs` too, or the next `kubeadm upgrade` removes them',
-      where: 'one of these machines',
+      where: 'one of these hosts',
       commands: ['kubectl --kubeconfig /etc/kubernetes/admin.conf -n kube-system edit configmap kubeadm-config'],
     },
-    settle: 'wait half a minute for the kubelet, and ',
+    settle: 'wait 30 seconds for the kubelet, and ',
     certificates: KUBEADM_CERTIFICATES,
     etcdctl: localEtcdctl(KUBEADM_CERTIFICATES, 'crictl'),
-    install: (release) => `let kubeadm run the image of etcd ${release} (\`etcd.local.imageTag\`)`,
+    install: (release) => `have kubeadm run the etcd ${release} image (\`etcd.local.imageTag\`)`,
     files: etcdFiles(KUBEADM_PKI, `/${MANIFEST}`),
   },
   rke2: rancherRow(RKE2),
@@ -179,7 +182,7 @@ export const TABLE: Readonly<Record<PlatformName, PlatformRow>> = {
     changeAll: () => [
       {
         title:
-          'on OpenShift, change the resource etcd/cluster instead: `backendQuotaGiB` for the quota, `controlPlaneHardwareSpeed` for the timings. Its operator restarts the members',
+          'on OpenShift, edit the etcd/cluster resource instead: `backendQuotaGiB` for the quota, `controlPlaneHardwareSpeed` for the timing settings. The etcd operator restarts the members',
         commands: ['oc edit etcd/cluster'],
       },
     ],
@@ -190,13 +193,13 @@ export const TABLE: Readonly<Record<PlatformName, PlatformRow>> = {
     changeAll: (rounds, { unit = 'NAMESPACE/NAME' }) => {
       const [, name = ''] = unit.split('/');
       return rounds.map((settings) => ({
-        title: `set ${settings.map(({ flag, value }) => `${flag}=${value}`).join(' and ')} in the StatefulSet ${name}, and wait until Kubernetes has restarted its pods one after the other`,
-        where: 'a machine with kubectl',
+        title: `set ${settings.map(({ flag, value }) => `${flag}=${value}`).join(' and ')} in the StatefulSet ${name}, and wait until Kubernetes has restarted its pods one at a time`,
+        where: 'a host with kubectl',
         commands: [kubectlFor(unit, 'edit', 'statefulset', name), kubectlFor(unit, 'rollout', 'status', 'statefulset', name)],
-        notes: ['if Helm or another program manages the StatefulSet, change the setting there: it would undo the edit'],
+        notes: ['if Helm or another tool manages the StatefulSet, change the setting there, or that tool will revert the edit'],
       }));
     },
-    install: (release) => `set the image of etcd ${release} in the StatefulSet, wait for its pod`,
-    files: [{ what: 'the StatefulSet, its Service, Secrets and ConfigMaps', where: 'in Kubernetes, and in Git or the values of Helm' }],
+    install: (release) => `set the etcd ${release} image in the StatefulSet, wait for its pod`,
+    files: [{ what: 'the StatefulSet, its Service, Secrets and ConfigMaps', where: 'in Kubernetes, and in Git or the Helm values' }],
   },
 };

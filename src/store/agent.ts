@@ -1,4 +1,4 @@
-/** Connections to object stores: their proxy and their trusted authorities. */
+/** Configures connections to object stores: the proxy and the trusted CAs. */
 import { readCertificates } from '../config/files.ts';
 import type { AzureStoreConfig, S3StoreConfig } from '../config/types.ts';
 import { asError, WardenError } from '../errors.ts';
@@ -7,15 +7,22 @@ import { TRUST_EACH, trustMachine } from '../trust.ts';
 
 const SOCKETS = 8;
 
-/** Older versions of Node ignore `proxyEnv` without an error, and bypass the proxy. @throws WardenError `config-invalid` */
+/**
+ * Older Node versions silently ignore `proxyEnv` and bypass the proxy.
+ * @throws WardenError `config-invalid`
+ */
 export function checkProxy({ name, proxy }: S3StoreConfig | AzureStoreConfig): void {
   const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
   const isKnown = major > 24 || (major === 24 && minor >= 5) || (major === 22 && minor >= 21);
   if (proxy !== undefined && !isKnown)
-    throw new WardenError('config-invalid', `stores.${name}.proxy needs Node 24.5 or 22.21, but this is ${process.versions.node}`);
+    throw new WardenError('config-invalid', `stores.${name}.proxy requires Node 24.5 or 22.21, but this is ${process.versions.node}`);
 }
 
-/** Options of an agent, for http too. @param endpoint undefined = Amazon's @param ca from {@link authorityOf} */
+/**
+ * Returns the options of an HTTPS or HTTP agent.
+ * @param endpoint undefined for AWS
+ * @param ca the result of {@link authorityOf}
+ */
 export function agentOptions({ proxy }: S3StoreConfig | AzureStoreConfig, endpoint: string | undefined, ca: string | undefined) {
   if (ca === undefined && !/^http:/i.test(endpoint ?? '')) trustMachine();
   return {
@@ -27,7 +34,10 @@ export function agentOptions({ proxy }: S3StoreConfig | AzureStoreConfig, endpoi
   };
 }
 
-/** The content of `caFile`. @throws WardenError `config-invalid` */
+/**
+ * Reads the content of `caFile`.
+ * @throws WardenError `config-invalid`
+ */
 export function authorityOf({ caFile }: S3StoreConfig | AzureStoreConfig): string | undefined {
   if (caFile === undefined) return undefined;
   try {

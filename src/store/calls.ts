@@ -1,4 +1,4 @@
-/** Calls an object store, with a deadline for each attempt, and repeats it after temporary failures. */
+/** Calls an object store with a deadline for each attempt, and retries after transient failures. */
 import { asError, WardenError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { faultError, type Diagnosis, type Fault, type WordsFor } from './faults.ts';
@@ -7,9 +7,9 @@ import { orAbort, wait } from './waiting.ts';
 
 export interface CallSettings {
   readonly signal: AbortSignal;
-  /** For one attempt, ms. Default: the configured request timeout. */
+  /** The timeout of one attempt, in ms. Defaults to the configured request timeout. */
   readonly deadlineMs?: number;
-  /** The caller handles these faults. They are thrown as {@link CallFault} at once. */
+  /** Faults that the caller handles. They are thrown immediately as {@link CallFault}. */
   readonly expects?: readonly Fault[];
 }
 
@@ -32,13 +32,13 @@ export interface Target {
   readonly tuning: Tuning;
 }
 
-/** What differs between the services. */
+/** The service-specific parts of a call. */
 interface Service<Settings> {
-  /** Undefined: the service lacks a feature, and the next attempt does without it. */
+  /** Returns undefined if the service lacks a feature and the next attempt will omit it. */
   diagnose(error: unknown, settings: Settings): Diagnosis | undefined | Promise<Diagnosis | undefined>;
   /**
-   * For each call, a function that removes the cause of a fault, for example by reading a secret again.
-   * @returns whether another attempt may help
+   * Creates, for each call, a function that removes the cause of a fault, for example by re-reading a secret.
+   * @returns whether a retry may help
    */
   corrector(): (diagnosis: Diagnosis) => boolean | Promise<boolean>;
   readonly wordsFor: WordsFor;
@@ -46,17 +46,17 @@ interface Service<Settings> {
 
 export interface Calls<Settings extends CallSettings = CallSettings> extends Target {
   /**
-   * Repeats the attempt after temporary failures, at most `retries` times.
-   * @param what for errors and the log
-   * @param attempt gets a signal that aborts at its deadline
+   * Retries the attempt after transient failures, at most `retries` times.
+   * @param what describes the call in errors and in the log
+   * @param attempt receives a signal that aborts at its deadline
    */
   call<T>(what: string, attempt: (signal: AbortSignal) => Promise<T>, settings: Settings): Promise<T>;
-  /** The pause after this number of failures, or longer if the server asked for it. */
+  /** Waits for the backoff after this number of failures, or longer if the server requested it. */
   pause(failures: number, diagnosis: Diagnosis, signal: AbortSignal): Promise<void>;
-  /** The last fault that another attempt may end; undefined after a success. */
+  /** Returns the last fault that is being retried, or undefined after a success. */
   trouble(): string | undefined;
   errorOf(diagnosis: Diagnosis, what: string, attempts: number, cause: unknown): WardenError;
-  /** Enough for a slow line. */
+  /** Returns a timeout that is long enough for a slow link. */
   deadlineFor(bytes: number): number;
 }
 
@@ -89,7 +89,7 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
         const { code, status } = diagnosis ?? {};
         logger.debug(
           { call: what, code, status, failures, error: { code, message: asError(error).message } },
-          'a call to the store failed; trying again',
+          'store request failed; retrying',
         );
       }
     }
@@ -97,7 +97,7 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
 
   async function pause(failures: number, { retryAfterMs }: Diagnosis, signal: AbortSignal): Promise<void> {
     const longest = Math.min(tuning.firstPauseMs * 2 ** (failures - 1), tuning.longestPauseMs);
-    // Random, so that many daemons do not return at the same moment after an outage.
+    // Add jitter, so that many daemons do not retry at the same time after an outage.
     await wait(retryAfterMs + longest * (0.5 + Math.random() / 2), signal);
   }
 
@@ -125,7 +125,7 @@ export async function withDeadline<T>(signal: AbortSignal, ms: number, work: (si
     // Some parts of the SDKs ignore the signal, for example the loading of credentials.
     return await orAbort(work(controller.signal), controller.signal);
   } catch (error) {
-    // The reason says more than the SDK's error about the abort.
+    // The abort reason is more informative than the SDK's abort error.
     throw controller.signal.aborted ? controller.signal.reason : error;
   } finally {
     clearTimeout(timer);
@@ -134,5 +134,5 @@ export async function withDeadline<T>(signal: AbortSignal, ms: number, work: (si
 }
 
 export function timeoutError(ms: number): Error {
-  return Object.assign(new Error(`no result after ${Math.round(ms / 100) / 10} s`), { name: 'TimeoutError' });
+  return Object.assign(new Error(`timed out after ${Math.round(ms / 100) / 10} s`), { name: 'TimeoutError' });
 }

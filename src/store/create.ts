@@ -3,23 +3,23 @@ import { CallFault } from './calls.ts';
 import { exists } from './object-errors.ts';
 import type { CallOptions } from './types.ts';
 
-/** What makes an object visible. */
+/** The operation that makes an object visible. */
 export interface Creation {
   readonly location: string;
   readonly key: string;
-  /** Whether the store has the object that was sent, another one, or none. */
+  /** Checks whether the store has the object that was sent, a different object, or none. */
   readonly find: (options: CallOptions) => Promise<'ours' | 'other' | undefined>;
   /**
-   * Calls the service. Each attempt first calls `isDone`, and ends if it returns true.
-   * @param isDone its `isSafe` says whether the service refuses to overwrite an object
+   * Calls the service. Each attempt first calls `isDone`, and stops if it returns true.
+   * @param isDone its `isSafe` argument indicates whether the service rejects overwrites
    */
   readonly call: (isDone: (signal: AbortSignal, isSafe: boolean) => Promise<boolean>) => Promise<unknown>;
 }
 
 /**
- * Creates an object although answers may be lost: the service may have created it, and then refuses the next attempt. A
- * visible backup must not count as failed.
- * @throws WardenError `object-exists` when another writer was faster
+ * Creates an object even though responses may be lost: the service may have created the object and then rejects the
+ * retry. A visible backup must not count as failed.
+ * @throws WardenError `object-exists` if another writer created the object first
  */
 export async function createObject({ location, key, find, call }: Creation, signal: AbortSignal): Promise<void> {
   let attempts = 0;
@@ -32,14 +32,17 @@ export async function createObject({ location, key, find, call }: Creation, sign
     });
   } catch (error) {
     signal.throwIfAborted();
-    // Without an answer, even the only attempt may have succeeded.
+    // Without a response, even a single attempt may have succeeded.
     const mayBeThere = attempts > 1 || (error instanceof WardenError && ['store-unavailable', 'timeout'].includes(error.code));
-    // The first error is more important than one of this call.
+    // The original error is more important than an error from this check.
     if (mayBeThere && (await find({ signal }).catch(() => undefined)) === 'ours') return;
     signal.throwIfAborted();
     if (!(error instanceof CallFault)) throw error;
     const { fault, code, message } = error.diagnosis;
     if (fault !== 'no-parts' && fault !== 'missing') throw exists(location, key);
-    throw new WardenError('store-misbehaves', `${location}: the parts of ${key} disappeared before it was complete (${code}: ${message})`);
+    throw new WardenError(
+      'store-misbehaves',
+      `${location}: the parts of ${key} disappeared before the upload was complete (${code}: ${message})`,
+    );
   }
 }

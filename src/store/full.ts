@@ -1,8 +1,8 @@
 import { WardenError } from '../errors.ts';
 
-/** A store has no room. A full disk of another folder has the same code, but no backup there can make room. */
+/** A store is out of space. A full disk under another directory has the same code, but deleting backups cannot free up space there. */
 export class StoreFull extends WardenError {
-  /** Undefined if the disk does not tell how much is free. */
+  /** Undefined if the disk does not report its free space. */
   readonly missingBytes: number | undefined;
 
   constructor(sentence: string, missingBytes: number | undefined, options: { readonly hint: string; readonly cause?: unknown }) {

@@ -2,10 +2,13 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { validKey, validPrefix, compareKeys, normalisePrefix } from './keys.ts';
 
-describe('keys of objects', () => {
-  test.each(['a', 'prod/20261122T100000123Z-k3f9qa.db.zst', 'a b/ü+%#?&=/🦊', '..a/b..', '.hidden', 'a/.tmp/b'])('%j is a key', (key) => {
-    expect(validKey(key)).toBe(key);
-  });
+describe('object keys', () => {
+  test.each(['a', 'prod/20261122T100000123Z-k3f9qa.db.zst', 'a b/ü+%#?&=/🦊', '..a/b..', '.hidden', 'a/.tmp/b'])(
+    '%j is a valid key',
+    (key) => {
+      expect(validKey(key)).toBe(key);
+    },
+  );
 
   test.each([
     '',
@@ -29,9 +32,9 @@ describe('keys of objects', () => {
     expect(() => validKey(key)).toThrow(expect.objectContaining({ code: 'refused' }));
   });
 
-  test('a prefix may end anywhere, but must not lead out of the store', () => {
+  test('a prefix may end anywhere, but must not escape the store', () => {
     for (const prefix of ['', 'prod', 'prod/', 'prod/2026']) expect(validPrefix(prefix)).toBe(prefix);
-    for (const prefix of ['/', '../', 'a//', '.tmp/']) expect(() => validPrefix(prefix)).toThrow(/cannot be the key/);
+    for (const prefix of ['/', '../', 'a//', '.tmp/']) expect(() => validPrefix(prefix)).toThrow(/is not a valid object key/);
   });
 
   test('the prefix of a bucket may have spaces and Unicode, but no `..`', () => {

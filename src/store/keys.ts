@@ -1,32 +1,38 @@
-/** A valid key means the same in a folder and in a bucket, and never leads out of either. */
+/** A valid object key means the same in a directory and in a bucket, and never escapes either. */
 import { WardenError } from '../errors.ts';
 
-/** In local stores. */
+/** The directory for temporary files in local stores. */
 export const TEMPORARY_FOLDER = '.tmp';
 
-/** Limit of S3. */
+/** The S3 limit. */
 const MAX_KEY_BYTES = 1024;
-/** Limit of Linux for each part between slashes. */
+/** The Linux limit for each path component. */
 const MAX_NAME_BYTES = 255;
 
 /** Returns the key if it is valid. @throws WardenError `refused` */
 export function validKey(key: string): string {
   const fault = faultOf(key);
-  if (fault !== undefined) throw new WardenError('refused', `${JSON.stringify(key)} cannot be the key of an object: ${fault}`);
+  if (fault !== undefined) throw new WardenError('refused', `${JSON.stringify(key)} is not a valid object key: ${fault}`);
   return key;
 }
 
-/** Returns the prefix if it is the beginning of a valid key. @throws WardenError `refused` */
+/**
+ * Returns the prefix if it is the start of a valid key.
+ * @throws WardenError `refused`
+ */
 export function validPrefix(prefix: string): string {
   if (prefix !== '') validKey(`${prefix}x`);
   return prefix;
 }
 
-/** For the prefix of a bucket. @throws WardenError `config-invalid` */
+/**
+ * Normalizes the prefix of a bucket.
+ * @throws WardenError `config-invalid`
+ */
 export function normalisePrefix(prefix: string): string {
   const normal = prefix.replace(/^\/+/, '').replace(/\/+$/, '').replaceAll(/\/+/g, '/');
   const fault = normal === '' ? undefined : faultOf(normal);
-  if (fault !== undefined) throw new WardenError('config-invalid', `${JSON.stringify(prefix)} cannot be the prefix of a store: ${fault}`);
+  if (fault !== undefined) throw new WardenError('config-invalid', `${JSON.stringify(prefix)} is not a valid store prefix: ${fault}`);
   return normal;
 }
 
@@ -57,9 +63,9 @@ function faultOf(key: string): string | undefined {
   const names = key.split('/');
   if (names[0] === TEMPORARY_FOLDER) return `${TEMPORARY_FOLDER} is reserved for temporary files`;
   for (const name of names) {
-    if (name === '') return 'it has two slashes in a row, or one at its start or end';
-    if (name === '.' || name === '..') return `it contains the name ${name}`;
-    if (Buffer.byteLength(name) > MAX_NAME_BYTES) return `one of its names is longer than ${MAX_NAME_BYTES} bytes`;
+    if (name === '') return 'it has consecutive slashes, or a leading or trailing slash';
+    if (name === '.' || name === '..') return `it contains the path component ${name}`;
+    if (Buffer.byteLength(name) > MAX_NAME_BYTES) return `one of its path components is longer than ${MAX_NAME_BYTES} bytes`;
   }
   return undefined;
 }

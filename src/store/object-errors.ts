@@ -1,4 +1,4 @@
-/** Errors about objects, with the same text for all kinds of stores. `where` is the store's location. */
+/** Object errors, with the same text for all store types. `where` is the location of the store. */
 import { WardenError } from '../errors.ts';
 
 export function missing(where: string, key: string, cause?: unknown): WardenError {
@@ -11,11 +11,11 @@ export function exists(where: string, key: string): WardenError {
 
 export function tooShort(where: string, key: string, size: number, end: number): WardenError {
   return new WardenError('verification-failed', `${where}: ${key} has at most ${size} bytes, but should have at least ${end}`, {
-    hint: 'the object was cut or replaced; verify this backup and its other copies',
+    hint: 'the object was truncated or replaced; verify this backup and its other copies',
   });
 }
 
 /** The caller limits how much it can hold in memory. */
 export function tooLong(where: string, key: string, length: number, limit: number): WardenError {
-  return new WardenError('refused', `${where}: ${key} has ${length} bytes, more than the ${limit} that are allowed here`);
+  return new WardenError('refused', `${where}: ${key} has ${length} bytes, which exceeds the limit of ${limit} for this read`);
 }

@@ -19,12 +19,12 @@ async function keysOf(store: Store, startAfter = ''): Promise<string[]> {
   return keys;
 }
 
-describe('results for a store that may only be read', () => {
+describe('results for a read-only store', () => {
   let folder = '';
   beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'results-'))));
   afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-  test('stay on this machine, and look as if they were in the store', async () => {
+  test('stay on this host and appear to be in the store', async () => {
     const bucket = memoryStore('bucket');
     for (const key of [`prod/${ID}.r1.json`, 'zoo/x']) await bucket.put(key, BODY, { signal });
     bucket.fail('put', new WardenError('store-denied', '403'));
@@ -44,7 +44,7 @@ describe('results for a store that may only be read', () => {
     await expect(withOwnResults(bucket, folder).put(HELD, BODY, { signal })).rejects.toThrow('403');
   });
 
-  test('go to a store that takes them, and other failures stay failures', async () => {
+  test('go to a store that accepts them, and other errors are still thrown', async () => {
     const bucket = memoryStore('bucket');
     const store = withOwnResults(bucket, folder);
     await store.put(VERIFIED, BODY, { signal });

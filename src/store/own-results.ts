@@ -1,7 +1,7 @@
 /**
- * Lets a machine check backups in stores that it may only read. What such a store refuses to take stays in a folder of
- * this machine, and looks as if it were in the store. Only results of checks, and dismissals: a hold, for example, would
- * protect nothing if it were only here.
+ * Lets a host check backups in stores to which it has read-only access. Objects that such a store rejects are kept in a
+ * local directory and appear to be in the store. This applies only to check results and dismissals: a hold, for
+ * example, would protect nothing if it existed only here.
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -31,7 +31,7 @@ export function withOwnResults(store: Store, folder: string): Store {
   };
   return {
     ...call,
-    // Some stores learn their remarks while they are used.
+    // Some stores collect their notes while they are in use.
     get remarks() {
       return store.remarks ?? [];
     },
@@ -80,7 +80,7 @@ async function* ownObjects(folder: string, window: Parameters<typeof walk>[1]): 
   }
 }
 
-/** Both are sorted already. */
+/** Merges two listings that are already sorted. */
 async function* inOrder(theirs: AsyncIterable<ObjectInfo>, ours: AsyncGenerator<ObjectInfo>): AsyncGenerator<ObjectInfo> {
   let next = await ours.next();
   for await (const info of theirs) {

@@ -1,6 +1,6 @@
 /**
- * Uploads a file in parts, while it still grows, as object stores take it. The buffers are allocated once, so memory does not
- * depend on the size of the file.
+ * Uploads a file to an object store in parts while the file is still growing. The buffers are allocated once, so memory
+ * use does not depend on the file size.
  */
 import { crashPoint } from '../crash-points.ts';
 import { release } from './release.ts';
@@ -9,19 +9,26 @@ import { partSizeFor, type Tuning } from './tuning.ts';
 import type { GrowingFile, StoredObject, UploadOptions } from './types.ts';
 import { orAbort, startPace } from './waiting.ts';
 
-/** @param number from 1 @param signal ends when another part has failed */
+/**
+ * @param number the part number, starting at 1
+ * @param signal aborts when another part has failed
+ */
 export type SendPart = (number: number, bytes: Buffer, signal: AbortSignal) => Promise<void>;
 
-/** What differs between the services. */
+/** The service-specific parts of an upload. */
 export interface Destination {
   readonly tuning: Tuning;
-  /** Saves a needless upload. @throws WardenError `object-exists` */
+  /**
+   * Avoids an unnecessary upload.
+   * @throws WardenError `object-exists`
+   */
   refuseExisting(): Promise<void>;
-  /** For a file that is smaller than one part. */
+  /** Uploads a file that is smaller than one part. */
   putWhole(body: Buffer): Promise<StoredObject>;
   /**
-   * Makes the object visible after `sendAll`, which resolves when the service has all parts and the caller accepts the file.
-   * @param spool then knows length and checksum
+   * Makes the object visible after `sendAll`, which resolves when the service has all parts and the caller has accepted
+   * the file.
+   * @param spool provides the length and the checksum after `sendAll`
    */
   putParts(sendAll: (send: SendPart) => Promise<void>, spool: SpoolReader): Promise<StoredObject>;
 }
@@ -43,7 +50,7 @@ export async function uploadInParts(source: GrowingFile, options: UploadOptions,
     if (length === partSize)
       return destination.putParts(async (send) => {
         await sendParts(send, spool, { first, free }, tuning.partsInFlight, options);
-        free.forEach(release); // the check of the snapshot needs memory now
+        free.forEach(release); // the snapshot check needs the memory now
         await accept();
       }, spool);
     await accept();
@@ -63,8 +70,8 @@ interface Buffers {
 }
 
 /**
- * Reads the next part while earlier ones are sent. After a failure it waits for the other parts, so that none arrives after
- * a cleanup, and their buffers are free.
+ * Reads the next part while earlier parts are being sent. After a failure it waits for the other parts, so that none
+ * arrives after the cleanup and their buffers are free.
  */
 async function sendParts(
   send: SendPart,
@@ -78,7 +85,7 @@ async function sendParts(
   const inFlight = new Set<Promise<void>>();
   const pace = startPace(options.maxRate ?? 0);
   let uploaded = 0;
-  // A failed part leaves `inFlight` at once, so failures need a promise of their own.
+  // A failed part leaves `inFlight` immediately, so failures need their own promise.
   const { promise: failure, reject: fail } = Promise.withResolvers<never>();
   failure.catch(() => {});
 

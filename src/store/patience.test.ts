@@ -5,7 +5,7 @@ import { waitForStores } from './patience.ts';
 const never = (): Promise<boolean> => new Promise(() => {});
 
 describe('waiting for several stores', () => {
-  test('waits for all until one has succeeded', async () => {
+  test('waits for all stores until one has succeeded', async () => {
     const last = Promise.withResolvers<boolean>();
     let over = false;
     const waiting = waitForStores([Promise.resolve(false), last.promise], { untilMs: () => 0 }).then(() => (over = true));
@@ -15,13 +15,13 @@ describe('waiting for several stores', () => {
     await waiting;
   });
 
-  test('gives the others limited time after the first success', async () => {
+  test('gives the other stores a grace period after the first success', async () => {
     const startedMs = performance.now();
     await waitForStores([Promise.resolve(true), never()], { untilMs: (sinceMs) => sinceMs + 50 });
     expect(performance.now() - startedMs).toBeGreaterThanOrEqual(49);
   });
 
-  test('the time limit can become shorter', async () => {
+  test('the grace period can be shortened', async () => {
     const hurry = new AbortController();
     const waiting = waitForStores([Promise.resolve(true), never()], {
       untilMs: () => (hurry.signal.aborted ? 0 : Infinity),

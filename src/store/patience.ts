@@ -1,14 +1,14 @@
-/** Waits for several stores, but not long for the slowest ones. */
+/** Waits for several stores, with a limited grace period for the slowest. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { asError } from '../errors.ts';
 import type { Store } from './types.ts';
 
-/** Below 24.8 days, the limit of Node's timers. */
+/** This stays below 24.8 days, the limit of Node's timers. */
 const LONGEST_WAIT_MS = 60 * 60_000;
 
 export interface Patience {
   /**
-   * When to stop waiting, by `performance.now()`. Called again whenever a task ends.
+   * Returns the deadline, in `performance.now()` time. It is called again whenever a task settles.
    * @param sinceMs when the first task succeeded
    */
   readonly untilMs: (sinceMs: number) => number;
@@ -31,7 +31,7 @@ export async function waitForStores(tasks: readonly Promise<boolean>[], { untilM
       })
       .finally(() => waiting.delete(end));
     waiting.add(end);
-    // A task may fail after the caller has gone on.
+    // A task may fail after the caller has stopped waiting.
     end.catch(() => {});
     return end;
   });
@@ -47,14 +47,14 @@ export async function waitForStores(tasks: readonly Promise<boolean>[], { untilM
       stop.abort();
     }
   }
-  // The last task may have failed at the same moment.
+  // The last task may have failed at the same time.
   await Promise.all(ends);
 }
 
 /**
- * Calls `work` for all stores at the same time, and aborts calls that are too slow.
+ * Calls `work` for all stores concurrently, and aborts calls that miss the deadline.
  * @param untilMs as in {@link Patience}
- * @returns the result or error of each store that was not too slow
+ * @returns the result or error of each store that met the deadline
  * @throws only when the signal aborts
  */
 export async function askStores<T>(

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { Places } from './places.ts';
 
-test('calls beyond the limit wait in line, and leave it when their signal aborts', async () => {
+test('calls beyond the limit wait in a queue, and leave it when their signal aborts', async () => {
   const places = new Places(1);
   const begun: string[] = [];
   const first = Promise.withResolvers<void>();

@@ -1,4 +1,4 @@
-/** Limits how many calls run at the same time. The others wait in line. */
+/** Limits the number of concurrent calls. Further calls wait in a queue. */
 export class Places {
   #free: number;
   readonly #waiting: (() => void)[] = [];
@@ -7,7 +7,7 @@ export class Places {
     this.#free = count;
   }
 
-  /** @throws the reason of the signal if it aborts before the call begins; the error of the call */
+  /** @throws the signal's reason if it aborts before the call starts, or the error of the call */
   async run<T>(call: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     signal?.throwIfAborted();
     if (this.#free > 0) this.#free -= 1;
@@ -15,7 +15,7 @@ export class Places {
     try {
       return await call();
     } finally {
-      // The next one takes over the place.
+      // The next waiting call takes over the slot.
       const next = this.#waiting.shift();
       if (next === undefined) this.#free += 1;
       else next();
@@ -40,7 +40,7 @@ export class Places {
   }
 }
 
-/** @returns a function that gives each name a limit of its own */
+/** @returns a function that returns a separate semaphore for each name */
 export function placesByName(count: number): (name: string) => Places {
   const known = new Map<string, Places>();
   return (name) => {

@@ -6,7 +6,7 @@ import type { GrowingFile, UploadOptions } from './types.ts';
 import { fromDisk } from './local/wait.ts';
 import { orAbort } from './waiting.ts';
 
-/** Reads a spool file from its start while it still grows. */
+/** Reads a spool file from the start while it is still growing. */
 export class SpoolReader {
   readonly source: GrowingFile;
   readonly handle: FileHandle;
@@ -18,7 +18,7 @@ export class SpoolReader {
     this.handle = handle;
   }
 
-  /** Reads the same file from its start. */
+  /** Returns a new reader for the same file, positioned at the start. */
   anew(): SpoolReader {
     return new SpoolReader(this.source, this.handle);
   }
@@ -28,7 +28,7 @@ export class SpoolReader {
     return this.#length;
   }
 
-  /** CRC32 of these bytes. */
+  /** The CRC32 of the bytes read so far. */
   get crc32(): string {
     return crcHex(this.#crc);
   }
@@ -62,8 +62,8 @@ export class SpoolReader {
   }
 
   /**
-   * Compares the bytes with the figures of the writer, once it has finished.
-   * @throws WardenError `verification-failed` when the disk returned other bytes than were written
+   * Compares the bytes with the writer's length and checksum once the writer has finished.
+   * @throws WardenError `verification-failed` if the disk returned different bytes than were written
    */
   async confirm(signal: AbortSignal): Promise<void> {
     const written = await orAbort(this.source.finished, signal);
@@ -71,7 +71,7 @@ export class SpoolReader {
     throw new WardenError(
       'verification-failed',
       `the disk returned ${this.#length} bytes with CRC32 ${this.crc32} for ${this.source.path}, but ${written.length} bytes with CRC32 ${written.crc32} were written`,
-      { hint: 'check the disk of the spool folder first: it returns wrong data' },
+      { hint: 'check the disk of the spool directory first: it returns corrupt data' },
     );
   }
 }
@@ -81,11 +81,11 @@ export async function withSpool<T>(
   { accepted, signal }: UploadOptions,
   work: (spool: SpoolReader) => Promise<T>,
 ): Promise<T> {
-  // They may fail before anything waits for them, which must not end the process.
+  // These promises may reject before anything awaits them, which must not crash the process.
   accepted?.catch(() => {});
   source.finished.catch(() => {});
   signal.throwIfAborted();
-  // Opened first, because another store may publish this spool by a link, and remove its name.
+  // Open the file first, because another store may publish this spool with a hard link and then unlink it.
   const handle = await fromDisk(source.path, () => open(source.path, constants.O_RDONLY | constants.O_NOFOLLOW));
   try {
     return await work(new SpoolReader(source, handle));
@@ -94,7 +94,7 @@ export async function withSpool<T>(
   }
 }
 
-/** Eight lower-case hex digits. */
+/** Formats a CRC as eight lower-case hex digits. */
 export function crcHex(crc: number): string {
   return crc.toString(16).padStart(8, '0');
 }

@@ -5,7 +5,10 @@ import type { Logger } from '../telemetry/logger.ts';
 import { withOwnResults } from './own-results.ts';
 import type { Store } from './types.ts';
 
-/** Connects to nothing yet. @throws WardenError `config-invalid` */
+/**
+ * Opens a store without connecting to it.
+ * @throws WardenError `config-invalid`
+ */
 export async function openStore(config: StoreConfig, tools: { readonly logger: Logger; readonly stateDir: string }): Promise<Store> {
   if (config.type === 'local' && config.closed !== undefined) {
     const { closedStore } = await import('./local/closed.ts');
@@ -50,7 +53,10 @@ export async function withStores<Result>(
   }
 }
 
-/** Also of a cluster that only `watch` knows. @throws WardenError `usage` for a name that is not in the configuration */
+/**
+ * Returns the configuration of a cluster, including one that only `watch` covers.
+ * @throws WardenError `usage` for a name that is not in the configuration
+ */
 export function clusterOf(config: Config, name: string): ClusterConfig {
   const { clusters, watched } = config;
   return watched === undefined || Object.hasOwn(clusters, name) ? configured('cluster', clusters, name) : { ...watched, name };

@@ -12,11 +12,11 @@ const BOOT_ID = '/proc/sys/kernel/random/boot_id';
 const MACHINE_ID = '/etc/machine-id';
 
 describe('the identity of a boot', () => {
-  test("is the kernel's boot id where it can be read", () => {
+  test("is the kernel's boot ID if that is readable", () => {
     expect(bootOf(files({ [BOOT_ID]: 'boot', [MACHINE_ID]: 'machine' }), 5000)).toBe('boot');
   });
 
-  test('is machine and boot time if /proc hides the boot id', () => {
+  test('is the machine ID and the boot time if /proc hides the boot ID', () => {
     const read = files({ [MACHINE_ID]: 'machine' });
     expect(bootOf(read, 5000)).toBe(bootOf(read, 5001.2));
     expect(bootOf(read, 5000)).not.toBe(bootOf(read, 9000));

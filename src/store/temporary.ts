@@ -1,10 +1,10 @@
 /**
- * Temporary files remain only after a crash. Their name identifies the process that wrote them:
- * `warden-<pid>-<start>-<hash of boot and pid namespace>-<random>`. The start is in clock ticks since
- * boot (field 22 of /proc/<pid>/stat, proc(5)).
+ * Temporary files are left behind only by a crash. Their name identifies the process that wrote them:
+ * `warden-<pid>-<start>-<hash of boot and pid namespace>-<random>`. The start time is in clock ticks since boot (field
+ * 22 of /proc/<pid>/stat, proc(5)).
  *
- * The pid alone is not enough: the kernel reuses pids, and on a shared disk the process may run on
- * another machine or in another container.
+ * The PID alone is not enough: the kernel reuses PIDs, and on a shared disk the process may run on another host or in
+ * another container.
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
@@ -15,19 +15,22 @@ import type { SweepOptions, SweepReport } from './types.ts';
 
 const NAME = /^warden-(?<pid>[1-9]\d{0,9})-(?<start>\d{1,20})-(?<place>[0-9a-f]{8})-[0-9a-f]{12}$/;
 
-/** For a temporary file or spool of this process. */
+/** Returns a name for a temporary file or spool of this process. */
 export function temporaryName(): string {
   return nameOfProcess(process.pid);
 }
 
-/** For a file about another process of this machine, while it exists: see {@link isLeftBehind}. */
+/** Returns a name for a file that is valid while another process on this host exists: see {@link isLeftBehind}. */
 export function nameOfProcess(pid: number): string {
   return `warden-${pid}-${startOf(pid) ?? '0'}-${placeOfPids()}-${randomBytes(6).toString('hex')}`;
 }
 
-/** Removes the abandoned temporary files in `folder`. Files with other names stay, and those of other users except the folder's owner. */
+/**
+ * Removes the abandoned temporary files in `folder`. Keeps files with other names, and files of users other than this
+ * user and the directory owner.
+ */
 export async function sweepTemporaryFiles(folder: string, { signal, now, olderThanMs }: SweepOptions): Promise<SweepReport> {
-  // A share gives all files to one user, whoever wrote them.
+  // A network share may assign all files to one user, regardless of who wrote them.
   const owners = new Set([
     process.getuid?.(),
     await lstat(folder).then(
@@ -70,13 +73,13 @@ async function namesIn(folder: string): Promise<string[]> {
   }
 }
 
-/** Undefined when there is no such process, or only its entry is left because its parent has not waited for it. */
+/** Returns undefined if the process does not exist or is a zombie. */
 function startOf(pid: number): string | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
-    // The second field is the program's name in parentheses. The name may also contain parentheses.
+    // The second field is the executable name in parentheses. The name may also contain parentheses.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-    // After SIGKILL, a thread may still wait for a disk, and then finish what it had begun.
+    // After SIGKILL, a thread may still be waiting for a disk, and then complete its operation.
     const isOver = fields[0] === 'Z' && readdirSync(`/proc/${pid}/task`).length <= 1;
     return isOver ? undefined : fields[19];
   } catch {
@@ -95,12 +98,12 @@ function placeOfPids(): string {
   return place;
 }
 
-/** The boot time is computed from the wall clock, which is sometimes adjusted a little. */
+/** The boot time is computed from the wall clock, which is sometimes adjusted slightly. */
 const BOOT_STEP_S = 100;
 
 /**
- * Identifies this boot of this machine. systemd's ProcSubset=pid, which our units set, hides the boot
- * id. Then machine and boot time replace it.
+ * Identifies the current boot of this host. systemd's ProcSubset=pid, which our units set, hides the boot ID. The
+ * machine ID and the boot time are used instead.
  */
 export function bootOf(read: (path: string) => string, bootedAtS: number): string {
   try {

@@ -8,8 +8,8 @@ export const STEPS = ['reach', 'write', 'read', 'list', 'delete'] as const;
 
 type Step = (typeof STEPS)[number];
 
-/** Of a store that is only read. */
-const EMPTY: Remark = { code: 'store-empty', message: 'nothing is stored there: perhaps the address is mistyped' };
+/** The note for an empty store that is only read. */
+const EMPTY: Remark = { code: 'store-empty', message: 'the store is empty: check its location for typos' };
 
 export interface TriedStore {
   readonly store: string;
@@ -20,7 +20,7 @@ export interface TriedStore {
   readonly remarks: readonly Remark[];
 }
 
-/** @param steps for stores that need not take anything: only `list` */
+/** @param steps only `list` for stores that need not accept writes */
 export async function tryStores(
   stores: readonly Store[],
   context: Pick<JobContext, 'signal' | 'progress'>,
@@ -45,7 +45,7 @@ async function tryStore(
     async read() {
       const held = await store.get(key, { signal, maxLength: 1024 });
       if (!held.equals(body))
-        throw new WardenError('store-misbehaves', `${location} returns other bytes for ${key} than were just written`);
+        throw new WardenError('store-misbehaves', `${location} returned different bytes for ${key} than were just written`);
     },
     async list() {
       const isWritten = done.includes('write');

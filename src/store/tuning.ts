@@ -1,16 +1,16 @@
-/** Numbers that users cannot configure. Tests make some of them small. */
+/** Parameters that users cannot configure. Tests reduce some of them. */
 export interface Tuning {
-  /** Smallest part, bytes. S3 requires 5 MiB. */
+  /** The minimum part size in bytes. S3 requires 5 MiB. */
   readonly partBytes: number;
   /** S3 allows 10 000 parts, but the estimated length may be a little too low. */
   readonly maxParts: number;
   readonly partsInFlight: number;
   /** A transfer with fewer bytes per second counts as stalled. */
   readonly minRate: number;
-  /** Pauses between attempts, ms. The real pause is random, between half of this and all of it. */
+  /** The backoff between attempts, in ms. With jitter, the actual delay is between half of this value and all of it. */
   readonly firstPauseMs: number;
   readonly longestPauseMs: number;
-  /** Limit for cleaning up after a failure, ms. */
+  /** The timeout for cleaning up after a failure, in ms. */
   readonly abandonMs: number;
 }
 

@@ -1,14 +1,14 @@
 /**
- * A store keeps objects under keys, and knows nothing about backups. Folders, S3 buckets and
- * Azure containers pass the same tests: test/integration/store/conformance.ts.
+ * A store keeps objects under keys, and knows nothing about backups. Directories, S3 buckets and Azure containers pass
+ * the same tests: test/integration/store/conformance.ts.
  */
 
 export interface ObjectInfo {
   /** Relative to the prefix of the store: `/`-separated, without a leading slash. */
   readonly key: string;
-  /** Bytes. */
+  /** The size in bytes. */
   readonly size: number;
-  /** By the clock of the store. */
+  /** The modification time according to the store's clock. */
   readonly modified: Date;
 }
 
@@ -19,14 +19,14 @@ export interface StoredObject {
   readonly crc32: string;
   /** Whether the store confirmed the checksum, or only the size: older S3 servers have no checksums. */
   readonly confirmed: 'checksum' | 'size';
-  /** The store may only be read, so this machine keeps the object: src/store/own-results.ts. */
+  /** The store is read-only, so this host keeps the object: see local-results.ts. */
   readonly onlyHere?: true;
 }
 
 /** The spool of a running backup. src/archive appends to it while stores read it. */
 export interface GrowingFile {
   readonly path: string;
-  /** The final length is at most this. Decides the size of parts. */
+  /** The upper bound of the final length. It determines the part size. */
   readonly maxLength: number;
   /** Bytes that can be read now. */
   readonly available: number;
@@ -48,22 +48,22 @@ export interface CallOptions {
 export interface UploadOptions extends CallOptions {
   /** Called with the number of bytes uploaded so far. */
   readonly onProgress?: (bytes: number) => void;
-  /** Bytes per second, 0: no limit. */
+  /** The rate limit in bytes per second. 0 means no limit. */
   readonly maxRate?: number;
   /** The object becomes visible only after this resolves. The caller rejects it for invalid content. */
   readonly accepted?: Promise<void>;
-  /** Like small objects, it gets the default storage class, and not the one for data, which may have to be thawed first. */
+  /** Use the default storage class, as for small objects, instead of the class for data, which may be an archive tier. */
   readonly alwaysReadable?: boolean;
 }
 
 export type DeleteResult =
   | { readonly outcome: 'deleted' }
   | { readonly outcome: 'absent' }
-  /** Because of an object lock, a legal hold, or an immutable file. */
+  /** The object is protected by an object lock, a legal hold or the immutable attribute. */
   | { readonly outcome: 'kept'; readonly until: Date | undefined; readonly reason: string };
 
 export interface SweepOptions extends CallOptions {
-  /** Younger leftovers stay, unless the process that wrote them is certainly dead. */
+  /** Newer leftovers are kept, unless the process that wrote them has certainly exited. */
   readonly olderThanMs: number;
   readonly now: Date;
 }
@@ -72,24 +72,24 @@ export interface SweepReport {
   readonly removed: readonly { readonly what: 'temporary-file' | 'multipart-upload'; readonly name: string }[];
 }
 
-/** Something that the owner of a store should know. Codes are stable. */
+/** A note that the owner of a store should know about. Codes are stable. */
 export interface Remark {
   readonly code: string;
   readonly message: string;
 }
 
 export interface Store {
-  /** From the configuration. */
+  /** The name from the configuration. */
   readonly name: string;
   readonly kind: 'local' | 's3' | 'azure';
   /** A path, `s3://bucket/prefix` or `azure://container/prefix`, without secrets. */
   readonly location: string;
-  /** The store can publish a spool in this folder by a hard link, without a copy. Undefined for object stores. */
+  /** The store can publish a spool in this directory with a hard link instead of a copy. Undefined for object stores. */
   readonly spoolFolder: string | undefined;
   /** Problems that do not prevent backups. */
   readonly remarks?: readonly Remark[];
 
-  /** @throws WardenError when the store cannot take an object, for example because the disk is full */
+  /** @throws WardenError when the store cannot accept an object, for example because the disk is full */
   check(neededBytes: number, options: CallOptions): Promise<void>;
   /** Writes a small object durably. @throws WardenError `object-exists` */
   put(key: string, body: Buffer, options: CallOptions): Promise<StoredObject>;
@@ -97,20 +97,20 @@ export interface Store {
   upload(key: string, source: GrowingFile, options: UploadOptions): Promise<StoredObject>;
   /** @throws WardenError `object-missing`, `verification-failed`, `refused` above `maxLength` */
   get(key: string, options: CallOptions & { readonly range?: Range; readonly maxLength?: number }): Promise<Buffer>;
-  /** As `get`, for objects of any size. */
+  /** Like `get`, but for objects of any size. */
   stream(key: string, options: CallOptions & { readonly range?: Range }): AsyncIterable<Buffer>;
   /** Undefined when the object does not exist. */
   head(key: string, options: CallOptions): Promise<(ObjectInfo & { readonly crc32?: string | undefined }) | undefined>;
-  /** Sorted by the UTF-8 bytes of the keys, and only after `startAfter`. */
+  /** Lists the objects after `startAfter`, sorted by the UTF-8 bytes of their keys. */
   list(prefix: string, options: CallOptions & { readonly startAfter?: string }): AsyncIterable<ObjectInfo>;
   delete(key: string, options: CallOptions): Promise<DeleteResult>;
   /** Removes our temporary files and unfinished uploads whose writers are gone. */
   sweep(options: SweepOptions): Promise<SweepReport>;
-  /** Why the calls that run now are repeated; undefined if there is no fault. */
+  /** Returns why the current calls are being retried, or undefined if there is no fault. */
   trouble?(): string | undefined;
-  /** @throws WardenError `refused` while a process that cannot be ended may still change backups here */
+  /** @throws WardenError `refused` while a process that cannot be killed may still change backups in this store */
   requireSettled?(): Promise<void>;
-  /** Removes a result that only this machine has. */
+  /** Removes a result that exists only on this host. */
   forget?(key: string): Promise<void>;
   close(): Promise<void>;
 }

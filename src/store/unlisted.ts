@@ -1,6 +1,9 @@
 import type { Store } from './types.ts';
 
-/** A store that could not be listed a moment ago: a command does not wait for the same failure again. All other calls are tried. */
+/**
+ * Wraps a store whose listing has just failed, so that a command does not wait for the same failure again. All other
+ * calls are still attempted.
+ */
 export function unlisted(store: Store, error: Error): Store {
   const failing = { next: () => Promise.reject(error) };
   return new Proxy(store, {

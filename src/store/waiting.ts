@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-/** @throws the signal's own reason when it aborts: that says more than an AbortError */
+/** @throws the signal's own reason when it aborts, which is more informative than an AbortError */
 export async function wait(ms: number, signal: AbortSignal): Promise<void> {
   try {
     await delay(ms, undefined, { signal });
@@ -22,7 +22,7 @@ export async function orAbort<T>(promise: Promise<T> | T, signal: AbortSignal): 
   }
 }
 
-/** Call the function after each block: it waits until the average rate is low enough. 0: no limit. */
+/** Creates a rate limiter. Call it after each block: it waits until the average rate is low enough. A rate of 0 means no limit. */
 export function startPace(bytesPerSecond: number): (bytes: number, signal: AbortSignal) => Promise<void> {
   const start = performance.now();
   let sent = 0;

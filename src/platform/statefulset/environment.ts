@@ -1,4 +1,4 @@
-/** The variables of a container in one pod of a StatefulSet. */
+/** Resolves the environment variables of a container in one pod of a StatefulSet. */
 import { isObject, listOf, partOf, textOf } from '../../kubernetes/manifest-draft.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { unknown } from './unknown.ts';
@@ -22,7 +22,7 @@ export function variablesOf(container: JsonObject, identity: PodIdentity): Varia
   return variables;
 }
 
-/** Replaces `$(NAME)` as Kubernetes does in arguments and variables. Unknown names stay. */
+/** Expands `$(NAME)` as Kubernetes does in arguments and environment variables. Unknown names are left as they are. */
 export function withReferences(text: string, variables: Variables): string {
   return text.replaceAll(/\$(?:\$|\(([^()\s]+)\))/g, (whole, name: string | undefined) =>
     name === undefined ? '$' : (variables.get(name) ?? whole),
@@ -37,7 +37,7 @@ function referenced(from: JsonObject, name: string, { pod, ordinal, namespace }:
     "metadata.labels['statefulset.kubernetes.io/pod-name']": pod,
     "metadata.labels['apps.kubernetes.io/pod-index']": ordinal,
   };
-  return known[field] ?? unknown(`the variable ${name}, which comes from ${field === '' ? sourceText(from) : field}`);
+  return known[field] ?? unknown(`the environment variable ${name}, which comes from ${field === '' ? sourceText(from) : field}`);
 }
 
 function sourceText(from: JsonObject): string {

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { removeFolder, temporaryFolder } from '../../../test/support/watchdog.ts';
 import { fromOutside, ownNamespace, planCommand, setOfPods } from './hosts.ts';
 
-describe('the addresses of members name a StatefulSet', () => {
+describe('member addresses identify a StatefulSet', () => {
   test.each([
     [
       ['https://db-0.db-headless.prod.svc.cluster.local:2380', 'https://db-1.db-headless.prod.svc.cluster.local:2380'],
@@ -12,7 +12,7 @@ describe('the addresses of members name a StatefulSet', () => {
     ],
     [['http://etcd-0.etcd:2379', 'http://etcd-12.etcd:2379'], { namespace: undefined, name: 'etcd' }],
     [['http://my-etcd-0.my-etcd-headless:2379'], { namespace: undefined, name: 'my-etcd' }],
-    // Machines, pods of two sets, and no address at all.
+    // Plain hosts, pods of two StatefulSets, and no address at all.
     [['http://etcd-0.lan:2380'], undefined],
     [['http://10.0.0.1:2380', 'http://etcd-0.etcd:2380'], undefined],
     [['http://a-0.a.x.svc:2380', 'http://b-0.b.x.svc:2380'], undefined],
@@ -21,7 +21,7 @@ describe('the addresses of members name a StatefulSet', () => {
     expect(setOfPods(urls)).toEqual(expected);
   });
 
-  test('and the resolver of a pod completes its own namespace', async () => {
+  test('and the DNS search domains of a pod reveal its namespace', async () => {
     const root = temporaryFolder('hosts');
     try {
       expect(await ownNamespace(root)).toBeUndefined();
@@ -34,7 +34,7 @@ describe('the addresses of members name a StatefulSet', () => {
   });
 });
 
-describe('commands for a person with kubectl', () => {
+describe('commands for an operator with kubectl', () => {
   const plan = 'etcd-warden restore --latest --plan --manifest -';
 
   test('run etcd-warden where they are printed', () => {
@@ -43,7 +43,7 @@ describe('commands for a person with kubectl', () => {
     expect(planCommand('/etcd', plan, 'laptop', 'cronjob/w')).toBe(`kubectl get statefulset/etcd cronjob/w -o yaml | ${plan}`);
   });
 
-  test('run it in the pod that prints them, because no one else has its stores', () => {
+  test('run etcd-warden in the pod that prints them, because only that pod has its stores', () => {
     const inside = 'kubectl -n prod exec -i etcd-1 -c etcd-warden -- /nodejs/bin/node bin/etcd-warden';
     expect(planCommand('prod/etcd', plan, 'etcd-1')).toBe(
       `kubectl -n prod get statefulset etcd -o yaml | ${inside} restore --latest --plan --manifest -`,

@@ -1,47 +1,49 @@
-/** Recognises the pods of a StatefulSet by the addresses of the members. */
+/** Recognizes the pods of a StatefulSet from the member addresses. */
 import { readFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { command } from '../../quote.ts';
 
 export interface SetOfPods {
-  /** Undefined if the addresses are short ones, as in our chart. */
+  /** Undefined if the addresses are short names, as in our chart. */
   readonly namespace: string | undefined;
   readonly name: string;
 }
 
-/** Such as `https://etcd-0.etcd-headless.prod.svc.cluster.local:2380`, or `http://etcd-0.etcd:2380` for pods of the same namespace. */
+/** These match `https://etcd-0.etcd-headless.prod.svc.cluster.local:2380`, and `http://etcd-0.etcd:2380` for pods in the same namespace. */
 const LONG = /^\w+:\/\/([a-z0-9.-]+)-\d+\.[a-z0-9-]+\.([a-z0-9-]+)\.svc(?:[.:/]|$)/u;
 const SHORT = /^\w+:\/\/([a-z0-9-]+)-\d+\.([a-z0-9-]+)(?:[:/]|$)/u;
 
-/** @returns undefined unless all of them belong to one StatefulSet */
+/** @returns undefined unless all URLs belong to one StatefulSet */
 export function setOfPods(urls: readonly string[]): SetOfPods | undefined {
   const found = urls.map((url): SetOfPods | undefined => {
     const [, name, namespace] = LONG.exec(url) ?? [];
     if (name !== undefined) return { namespace, name };
     const [, short, service = ''] = SHORT.exec(url) ?? [];
-    // Otherwise it could be a machine, such as `etcd-0.lan`.
+    // Otherwise it could be a plain host name, such as `etcd-0.lan`.
     return short !== undefined && service.startsWith(short) ? { namespace: undefined, name: short } : undefined;
   });
   const [first] = found;
   return found.every((each) => each !== undefined && each.name === first?.name && each.namespace === first.namespace) ? first : undefined;
 }
 
-/** The namespace of the pod in which this process runs, from the names that its resolver completes. */
+/** Reads the namespace of the pod that runs this process from its DNS search domains. */
 export async function ownNamespace(root = '/'): Promise<string | undefined> {
   const text = await readFile(join(root, 'etc/resolv.conf'), 'utf8').catch(() => '');
   return /^search\s+([a-z0-9-]+)\.svc\./mu.exec(text)?.[1];
 }
 
-/** `NAMESPACE/NAME`, as `unit` of a machine. */
+/** @param unit `NAMESPACE/NAME`, as in the `unit` of a host */
 export function kubectlFor(unit: string, ...words: readonly string[]): string {
   const [namespace = ''] = unit.split('/');
   return command('kubectl', ...(namespace === '' ? [] : ['-n', namespace]), ...words);
 }
 
 /**
- * For a person with kubectl. In a pod of the cluster, etcd-warden has the stores, so kubectl starts it there.
- * @param line `etcd-warden ...`. @param host this one
+ * Adapts a command for an operator with kubectl. In a pod of the cluster, etcd-warden has access to the stores, so
+ * kubectl runs the command there.
+ * @param line the `etcd-warden ...` command
+ * @param host the name of this host
  */
 export function fromOutside(unit: string, line: string, host = hostname()): string {
   const [, name = ''] = unit.split('/');
@@ -52,7 +54,7 @@ export function fromOutside(unit: string, line: string, host = hostname()): stri
 
 /**
  * @param planner `etcd-warden restore --plan --manifest - ...`
- * @param beside what runs etcd-warden in the same namespace, such as `cronjob/etcd-warden`
+ * @param beside the workload that runs etcd-warden in the same namespace, such as `cronjob/etcd-warden`
  */
 export function planCommand(unit: string, planner: string, host = hostname(), beside?: string): string {
   const [, name = ''] = unit.split('/');

@@ -9,38 +9,38 @@ import { argumentsIn, etcdWordsIn, isEtcd } from './script.ts';
 import { unknown, unknownIn } from './unknown.ts';
 
 export interface EtcdStatefulSet {
-  /** Undefined if the manifest names none, as those that Helm renders. */
+  /** Undefined if the manifest has no namespace, as in manifests that Helm renders. */
   readonly namespace: string | undefined;
   readonly name: string;
   readonly object: JsonObject;
   readonly podSpec: JsonObject;
-  /** The container of etcd. */
+  /** The etcd container. */
   readonly container: JsonObject;
-  /** 0 after it was scaled down. */
+  /** This is 0 after a scale-down. */
   readonly replicas: number;
   readonly firstOrdinal: number;
-  /** Release of etcd, if the tag of its image tells. */
+  /** The etcd release, if the image tag shows it. */
   readonly release: string | undefined;
   readonly isBitnami: boolean;
 }
 
-/** What one pod of it is told. Texts can have unknown parts: see {@link unknownIn}. */
+/** The configuration of one pod. Values can have unknown parts: see {@link unknownIn}. */
 export interface EtcdPod {
   readonly name: string;
   readonly ordinal: string;
-  /** Undefined for a setting that etcd is not given. */
+  /** Returns undefined for a setting that is not passed to etcd. */
   setting(flag: string): string | undefined;
   readonly mounts: readonly ClaimMount[];
 }
 
-/** A volume in the container of etcd. */
+/** A volume mounted in the etcd container. */
 export interface ClaimMount {
   readonly volume: string;
   readonly path: string;
   readonly subPath: string | undefined;
-  /** Undefined unless the volume is a claim. */
+  /** Undefined unless the volume is a PVC. */
   readonly claim: string | undefined;
-  /** Such as `emptyDir`. */
+  /** The volume type, such as `emptyDir`. */
   readonly kind: string;
 }
 
@@ -55,14 +55,14 @@ export function findEtcd(objects: readonly JsonObject[]): EtcdStatefulSet {
   if (first === undefined)
     throw usageError(
       sets.length === 0
-        ? `the manifest has no StatefulSet, but ${kindsText(objects)}`
+        ? `the manifest contains no StatefulSet, only ${kindsText(objects)}`
         : `no container of the StatefulSet ${sets.map(nameOf).join(', ')} runs etcd`,
-      'give the StatefulSet of etcd: kubectl get statefulset NAME -n NAMESPACE -o yaml',
+      'pass the etcd StatefulSet: kubectl get statefulset NAME -n NAMESPACE -o yaml',
     );
   if (another !== undefined)
     throw usageError(
-      `several StatefulSets of the manifest run etcd: ${found.map(({ object }) => nameOf(object)).join(', ')}`,
-      'give only the one to restore',
+      `several StatefulSets in the manifest run etcd: ${found.map(({ object }) => nameOf(object)).join(', ')}`,
+      'pass only the StatefulSet to restore',
     );
   const { object, container } = first;
   const podSpec = partOf(object, 'spec', 'template', 'spec') as JsonObject;
@@ -82,12 +82,12 @@ export function findEtcd(objects: readonly JsonObject[]): EtcdStatefulSet {
   };
 }
 
-/** `NAMESPACE/NAME` */
+/** Returns `NAMESPACE/NAME`. */
 export function unitOf({ namespace = '', name }: Pick<EtcdStatefulSet, 'namespace' | 'name'>): string {
   return `${namespace}/${name}`;
 }
 
-/** @param ordinal a number, or a word in its place */
+/** @param ordinal a number or a placeholder */
 export function podOf(found: EtcdStatefulSet, ordinal: string): EtcdPod {
   const { container, namespace } = found;
   const name = `${found.name}-${ordinal}`;
@@ -104,7 +104,7 @@ export function podOf(found: EtcdStatefulSet, ordinal: string): EtcdPod {
   };
 }
 
-/** Its image has an entry point, so often it has neither a command nor arguments. */
+/** The etcd image has an entrypoint, so the container often has neither a command nor arguments. */
 function etcdContainerOf(object: JsonObject): JsonObject | undefined {
   const containers = listOf(partOf(object, 'spec', 'template', 'spec', 'containers')).filter(isObject);
   const runs = (container: JsonObject): boolean => {
@@ -122,9 +122,9 @@ function wordsOf(container: JsonObject, variables: Variables, pod: string): read
   const words = [...command, ...args];
   const shell = words.findIndex((word) => /^(?:ba|da|a|k|z)?sh$/.test(basename(word)));
   const flag = shell < 0 ? -1 : words.findIndex((word, index) => index > shell && /^-[a-z]*c$/i.test(word));
-  // The runtime sets HOSTNAME, but Kubernetes does not know it.
+  // The container runtime sets HOSTNAME, so Kubernetes cannot expand it.
   if (flag >= 0) return etcdWordsIn(words[flag + 1] ?? '', new Map([['HOSTNAME', pod], ...variables])) ?? [];
-  // Without a program, the arguments are for the entry point of the image.
+  // Without a command, the arguments go to the entrypoint of the image.
   return command.length === 0 && args[0]?.startsWith('-') === true ? args : (argumentsIn(words) ?? (command.length === 0 ? args : []));
 }
 
@@ -156,10 +156,13 @@ function kindsText(objects: readonly JsonObject[]): string {
   return [...new Set(objects.map(({ kind }) => textOf(kind)))].slice(0, 5).join(', ');
 }
 
-/** @throws WardenError `usage` if it is missing or unknown. @param remedy the flag that names it instead */
+/**
+ * @param remedy a hint with the flag that supplies the value instead
+ * @throws WardenError `usage` if the setting is missing or unknown
+ */
 export function required(pod: EtcdPod, flag: string, remedy: string): string {
   const value = pod.setting(flag) ?? unknown(`--${flag}, which the pod does not set`);
   const gap = unknownIn(value);
   if (gap === undefined) return value;
-  throw usageError(`the manifest does not tell the ${flag} of ${pod.name}: it depends on ${gap}`, remedy);
+  throw usageError(`cannot determine the ${flag} of ${pod.name} from the manifest: it depends on ${gap}`, remedy);
 }

@@ -5,7 +5,7 @@ import { unknownIn } from './unknown.ts';
 const words = (script: string, variables: Readonly<Record<string, string>> = {}): readonly string[] | undefined =>
   etcdWordsIn(script, new Map([['HOSTNAME', 'kv-2'], ...Object.entries(variables)]));
 
-describe('the arguments of etcd in a script', () => {
+describe('the etcd arguments in a script', () => {
   test.each([
     ['exec etcd --name $(hostname)', ['--name', 'kv-2']],
     ['exec /usr/local/bin/etcd --name=${HOSTNAME}', ['--name=kv-2']],
@@ -25,7 +25,7 @@ describe('the arguments of etcd in a script', () => {
     expect(words(script)).toEqual(expected);
   });
 
-  test('what programs, loops and conditions compute is unknown, with its reason', () => {
+  test('values computed by commands, loops and conditions are unknown, with a reason', () => {
     const reason = (script: string): string | undefined => unknownIn(words(script)?.join(' ') ?? '');
     expect(reason('IP=$(hostname -i)\netcd --a=$IP')).toBe('the output of `hostname -i`');
     expect(reason('for i in $(seq 0 2); do PEERS="$PEERS,$i"; done\netcd --initial-cluster $PEERS')).toContain('the variable PEERS');
@@ -33,7 +33,7 @@ describe('the arguments of etcd in a script', () => {
     expect(reason('etcd --a=$FROM_A_SECRET')).toBe('the variable FROM_A_SECRET');
   });
 
-  test('a script without etcd has none', () => {
+  test('a script that does not start etcd has no arguments', () => {
     expect(words('exec sleep infinity')).toBeUndefined();
   });
 });

@@ -1,12 +1,13 @@
 /**
- * Finds the arguments of etcd in the shell script that starts it, as far as they follow from the name of the pod. Charts write
- * scripts such as `exec etcd --name ${HOSTNAME} ...`. What loops, conditions and programs compute stays unknown.
+ * Extracts the etcd arguments from the shell script that starts etcd, as far as they can be derived from the pod name.
+ * Charts use scripts such as `exec etcd --name ${HOSTNAME} ...`. Values computed by loops, conditions or commands
+ * remain unknown.
  */
 import { basename } from 'node:path/posix';
 import type { Variables } from './environment.ts';
 import { unknown, unknownIn } from './unknown.ts';
 
-/** They only mention etcd. */
+/** These commands can mention etcd without running it. */
 const OTHERS = new Set([
   'echo',
   'printf',
@@ -27,7 +28,10 @@ const OTHERS = new Set([
 const OPENING = new Set(['do', 'then']);
 const CLOSING = new Set(['done', 'fi']);
 
-/** @param given must have HOSTNAME, the name of the pod. @returns undefined if the script starts no etcd */
+/**
+ * @param given must contain HOSTNAME, the pod name
+ * @returns undefined if the script does not start etcd
+ */
 export function etcdWordsIn(script: string, given: Variables): readonly string[] | undefined {
   const variables = new Map(given);
   let found: readonly string[] | undefined;
@@ -38,7 +42,7 @@ export function etcdWordsIn(script: string, given: Variables): readonly string[]
       if (CLOSING.has(words[0]!)) depth -= 1;
       words.shift();
     }
-    if (words[0] === 'for') variables.set(words[1] ?? '', unknown(`the variable ${words[1]} of a loop`));
+    if (words[0] === 'for') variables.set(words[1] ?? '', unknown(`the loop variable ${words[1]}`));
     const assigned = words.map((word) => /^([A-Za-z_]\w*)=(.*)$/s.exec(word));
     const first = assigned.findIndex((match) => match === null);
     // `A=b etcd` and `export A=b` set variables too.
@@ -53,13 +57,13 @@ export function etcdWordsIn(script: string, given: Variables): readonly string[]
   return found;
 }
 
-/** The first `etcd` before a flag is the program. Later ones are values, such as `--data-dir /var/lib/etcd`. */
+/** The first `etcd` before a flag is the binary. Later ones are values, as in `--data-dir /var/lib/etcd`. */
 export function argumentsIn(words: readonly string[]): readonly string[] | undefined {
   const at = words.findIndex((word, index) => isEtcd(word) && /^--?[a-z]/i.test(words[index + 1] ?? '-x'));
   return at < 0 ? undefined : words.slice(at + 1);
 }
 
-/** `--data-dir=/var/lib/etcd` ends with its name too. */
+/** Excludes flags, because `--data-dir=/var/lib/etcd` also ends in `etcd`. */
 export function isEtcd(word: string): boolean {
   return !word.startsWith('-') && basename(word) === 'etcd';
 }
@@ -84,7 +88,7 @@ function* commandsIn(script: string, variables: Variables): Generator<string[]> 
       else word += letter;
     } else if (letter === '\\') {
       at += 1;
-      // A line that goes on.
+      // A backslash before a newline continues the line.
       if (script[at] !== '\n') word = `${word ?? ''}${quotes === '"' && !/["$`\\]/.test(script[at] ?? '') ? '\\' : ''}${script[at] ?? ''}`;
     } else if (letter === '$' || letter === '`') {
       const { value, length } = expansionAt(script, at, variables);
@@ -151,7 +155,7 @@ function valueOf(name: string, variables: Variables): string {
   return variables.get(name) ?? unknown(`the variable ${name}`);
 }
 
-/** Such as `NAME:-default`, `NAME##*-` or `NAME%-*`. */
+/** Expands a parameter such as `NAME:-default`, `NAME##*-` or `NAME%-*`. */
 function parameter(inner: string, variables: Variables): string {
   const [, name = '', operator = '', rest = ''] = /^(\w+)(?:(:?[-+]|##?|%%?)(.*))?$/s.exec(inner) ?? [];
   if (name === '') return unknown(`\${${inner}}`);

@@ -1,5 +1,6 @@
 /**
- * Uploads a blob in blocks. Nothing is visible until the list of blocks is committed. Azure removes uncommitted blocks after a week, and has no request to remove them earlier.
+ * Uploads a blob in blocks. Nothing is visible until the block list is committed. Azure removes uncommitted blocks
+ * after a week, and has no request to remove them earlier.
  */
 import { randomBytes } from 'node:crypto';
 import { crashPoint } from '../../crash-points.ts';
@@ -9,7 +10,7 @@ import type { Container } from './container.ts';
 import { refuseExisting } from './head.ts';
 import { createBlob, md5Of, putBlob, toCreate } from './put.ts';
 
-/** Factor for the deadline of the commit, which may have thousands of blocks. */
+/** The commit gets a longer timeout, because it may cover thousands of blocks. */
 const PATIENCE = 3;
 
 export async function uploadFile(container: Container, key: string, source: GrowingFile, options: UploadOptions): Promise<StoredObject> {
@@ -42,7 +43,7 @@ export async function uploadFile(container: Container, key: string, source: Grow
   });
 }
 
-/** All ids of a blob need the same length. The random part keeps the blocks of two writers apart. */
+/** All block IDs of a blob must have the same length. The random part keeps the blocks of two writers apart. */
 function blockIds(): (index: number) => string {
   const writer = randomBytes(8).toString('hex');
   return (index) => Buffer.from(`${writer}-${String(index).padStart(6, '0')}`).toString('base64');

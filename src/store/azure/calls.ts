@@ -5,7 +5,7 @@ import type { Clients } from './client.ts';
 import { diagnose } from './faults.ts';
 import { wordsFor } from './hints.ts';
 
-/** @param abortSignal ends at the deadline of the attempt */
+/** @param abortSignal aborts at the deadline of the attempt */
 export type Attempt<T> = (container: ContainerClient, abortSignal: AbortSignal) => Promise<T>;
 
 export interface AzureCalls extends Omit<Calls, 'call'> {
@@ -17,7 +17,7 @@ export function createAzureCalls(clients: Clients, target: Target): AzureCalls {
     diagnose: (error) => diagnose(error),
     corrector() {
       let isRenewed = false;
-      // After a rotation the old secret or CA fails, and its file may have the new one.
+      // After a rotation, the old secret or CA fails, and its file may already contain the new one.
       return async ({ fault }) => (fault === 'login' || fault === 'tls') && !isRenewed && (isRenewed = await clients.renew());
     },
     wordsFor: (diagnosis, answer) => wordsFor(diagnosis, answer, clients.login()),

@@ -1,7 +1,7 @@
 /**
- * Creates the SDK's client, and a new one when a secret or the CA file changes.
+ * Creates the SDK client, and recreates it when a secret or the CA file changes.
  *
- * The SDK's own retries are off, because calls.ts counts them, and has a deadline for each attempt.
+ * The SDK's own retries are disabled, because calls.ts counts attempts and sets a deadline for each.
  */
 import { Agent as HttpAgent } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
@@ -11,15 +11,18 @@ import { agentOptions, authorityOf, checkProxy } from '../agent.ts';
 import { placeOf, type Login, type Place } from './login.ts';
 import { pipelineFor, versionFor } from './version.ts';
 
-/** Secrets in files are read again after this time, because they may have been rotated. */
+/** Secret files are re-read after this time, because they may have been rotated. */
 const SECRETS_LAST_MS = 30_000;
 
 export interface Clients {
-  /** For the next attempt. */
+  /** Returns the client for the next attempt. */
   current(): Promise<ContainerClient>;
-  /** Reads the secrets again. @returns whether the next attempt has another login */
+  /**
+   * Re-reads the secrets.
+   * @returns whether the next attempt uses different credentials
+   */
   renew(): Promise<boolean>;
-  /** The login of the last attempt. */
+  /** Returns the credentials of the last attempt. */
   login(): Login | undefined;
   close(): void;
 }
@@ -27,7 +30,7 @@ export interface Clients {
 interface Made {
   readonly client: ContainerClient;
   readonly place: Place;
-  /** Everything from which the client was made. */
+  /** All inputs from which the client was created. */
   readonly source: string;
   readonly readAtMs: number;
 }
@@ -35,7 +38,7 @@ interface Made {
 /** @throws WardenError `config-invalid` */
 export function createClients(config: AzureStoreConfig): Clients {
   checkProxy(config);
-  // Calls may still use an old client, so all connections stay open until the end.
+  // Calls may still be using an old client, so all connections stay open until the store is closed.
   const agents: HttpAgent[] = [];
   let made: Made | undefined;
 
@@ -58,7 +61,7 @@ export function createClients(config: AzureStoreConfig): Clients {
     },
     async renew() {
       const before = made;
-      // A new credential of an identity also forgets its token.
+      // Recreating the credential of an identity also discards its cached token.
       if (before !== undefined && isIdentity(before.place.login)) made = undefined;
       made = await make();
       return made.client !== before?.client;
@@ -80,7 +83,7 @@ async function clientFor(
   agent: HttpAgent,
 ): Promise<ContainerClient> {
   const url = `${endpoint}/${container}`;
-  // The SDK passes `agent` on, but its types lack it. An agent also keeps the SDK from its own handling of proxies.
+  // The SDK passes `agent` on, although its types omit it. An agent also disables the SDK's own proxy handling.
   const options = { agent, retryOptions: { maxTries: 1 } } as StoragePipelineOptions;
   const version = versionFor(accessTier);
   if (login.kind === 'key')

@@ -6,18 +6,21 @@ import { createAzureCalls, type AzureCalls } from './calls.ts';
 import { createClients } from './client.ts';
 import { AZURE_TUNING } from './tuning.ts';
 
-/** Calls the container, and names its blobs. */
+/** Wraps the calls to a container, and maps keys to blob names. */
 export interface Container extends AzureCalls {
-  /** `''`, or the prefix with a slash at its end. */
+  /** Either `''` or the prefix with a trailing slash. */
   readonly prefix: string;
-  /** For data. Manifests must be readable at any time, which the archive tier does not allow. */
+  /** The access tier for data only. Manifests must be readable at any time, which the archive tier does not allow. */
   readonly accessTier: string | undefined;
   /** The full name of a blob. @throws WardenError `refused` for an invalid key */
   nameOf(key: string): string;
   close(): void;
 }
 
-/** Connects to nothing yet. @throws WardenError `config-invalid` */
+/**
+ * Opens the container without connecting to it.
+ * @throws WardenError `config-invalid`
+ */
 export function openContainer(config: AzureStoreConfig, tools: { readonly logger: Logger; readonly tuning?: Partial<Tuning> }): Container {
   const normal = normalisePrefix(config.prefix);
   const prefix = normal === '' ? '' : `${normal}/`;

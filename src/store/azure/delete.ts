@@ -6,8 +6,8 @@ import { headBlob } from './head.ts';
 import type { OldVersions } from './old-versions.ts';
 
 /**
- * Keeps an immutable blob. In an account with versions a delete could succeed: it would hide the backup
- * among the old versions, and free no space.
+ * Deletes a blob unless it is immutable. In an account with versioning, deleting an immutable blob could succeed: it
+ * would hide the backup among the old versions and free no space.
  */
 export async function deleteBlob(container: Container, versions: OldVersions, key: string, options: CallOptions): Promise<DeleteResult> {
   const { signal } = options;
@@ -32,7 +32,7 @@ export async function deleteBlob(container: Container, versions: OldVersions, ke
     const kept = whyKept(diagnosis);
     if (kept !== undefined) return { outcome: 'kept', until: lock?.until, reason: kept };
     if (diagnosis.fault !== 'missing') throw container.errorOf(diagnosis, `DELETE of ${key}`, attempts, cause);
-    // The answer to an earlier attempt may have been lost.
+    // The response to an earlier attempt may have been lost.
     if (attempts === 1) return { outcome: 'absent' };
   }
   if (head.isVersion) await versions.look(name, signal);
@@ -40,10 +40,10 @@ export async function deleteBlob(container: Container, versions: OldVersions, ke
 }
 
 function whyKept({ fault, code, message }: Diagnosis): string | undefined {
-  if (fault === 'leased') return 'the blob has a lease; `az storage blob lease break` ends it';
+  if (fault === 'leased') return 'the blob has a lease; `az storage blob lease break` breaks it';
   if (code === 'BlobImmutableDueToLegalHold') return 'legal hold';
-  if (fault === 'immutable') return `the store refuses: ${message}`;
-  // Another program has made them, so they are not ours to delete.
+  if (fault === 'immutable') return `the store rejects the deletion: ${message}`;
+  // Another tool created the snapshots, so etcd-warden must not delete them.
   return code === 'SnapshotsPresent'
     ? 'the blob has snapshots; `az storage blob delete --delete-snapshots include` deletes both'
     : undefined;

@@ -8,7 +8,7 @@ const NOW = Date.parse('2026-12-21T12:00:00Z');
 const SAS: Login = { kind: 'sas', sas: 'se=2027-01-01&sig=x', from: 'file /etc/sas' };
 const KEY: Login = { kind: 'key', account: 'acme', key: 'x' };
 
-/** As the SDK throws it. */
+/** Builds an error as the SDK throws it. */
 function answer(status: number, code: string, message = '', detail = ''): Error {
   const bodyAsText = `<Error><Code>${code}</Code><AuthenticationErrorDetail>${detail}</AuthenticationErrorDetail></Error>`;
   const headers = new Map([
@@ -24,12 +24,12 @@ function told(error: Error, login: Login): { message: string; hint: string | und
   return { message, hint };
 }
 
-describe('an error of Azure', () => {
-  test('is told in one line, without the text that was signed', () => {
+describe('an Azure error', () => {
+  test('is reported in one line, without the signed string', () => {
     const long = 'Server failed to authenticate the request.\nRequestId:1\nTime:2026';
     const signed = "The MAC signature found in the HTTP request 'c2VjcmV0' is not the same. Server used following string to sign: 'GET";
     expect(told(answer(403, 'AuthenticationFailed', long, signed), KEY).message).toBe(
-      'LIST failed, because the login was refused: AuthenticationFailed (403): Server failed to authenticate the request; the signature does not match',
+      'LIST failed, because the credentials were rejected: AuthenticationFailed (403): Server failed to authenticate the request; the signature does not match',
     );
   });
 
@@ -41,7 +41,7 @@ describe('an error of Azure', () => {
     [400, 'AccountRequiresHttps', KEY, /https/],
   ] as const)('%i %s has a remedy', (status, code, login, hint) => expect(told(answer(status, code), login).hint).toMatch(hint));
 
-  test('with an unknown host asks for the name of the account', () => {
+  test('for an unknown host suggests checking the account name', () => {
     const error = Object.assign(new Error('getaddrinfo ENOTFOUND acem.blob.core.windows.net'), { code: 'ENOTFOUND' });
     expect(told(error, KEY).hint).toContain('name of the storage account');
   });

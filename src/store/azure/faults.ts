@@ -5,7 +5,7 @@ import { asError } from '../../errors.ts';
 import { diagnosisOf, generalFault, type Answer, type Diagnosis, type Fault } from '../faults.ts';
 
 /**
- * Codes that say more than the status.
+ * Error codes that are more specific than the HTTP status.
  * https://learn.microsoft.com/rest/api/storageservices/blob-service-error-codes
  * https://learn.microsoft.com/rest/api/storageservices/common-rest-api-error-codes
  */
@@ -13,10 +13,10 @@ const BY_CODE: Readonly<Record<string, Fault>> = {
   BlobNotFound: 'missing',
   ResourceNotFound: 'missing',
   ContainerNotFound: 'no-container',
-  // For at least 30 seconds after a deletion.
+  // This lasts for at least 30 seconds after a deletion.
   ContainerBeingDeleted: 'transient',
   BlobAlreadyExists: 'exists',
-  // The blob was created in this moment.
+  // The blob was created concurrently.
   BlobOverwritten: 'exists',
   UnauthorizedBlobOverwrite: 'exists',
   ConditionNotMet: 'changed',
@@ -31,27 +31,27 @@ const BY_CODE: Readonly<Record<string, Fault>> = {
   AuthenticationFailed: 'login',
   InvalidAuthenticationInfo: 'login',
   NoAuthenticationInformation: 'login',
-  // The body was damaged on the way. The next attempt sends it again.
+  // The body was corrupted in transit. The retry sends it again.
   Md5Mismatch: 'transient',
   InvalidMd5: 'transient',
   OperationTimedOut: 'transient',
   InternalError: 'transient',
   ServerBusy: 'transient',
   TimeoutError: 'transient',
-  // Names of the errors of @azure/identity.
+  // These are error names from @azure/identity.
   CredentialUnavailableError: 'login',
   AuthenticationError: 'login',
   AuthenticationRequiredError: 'login',
 };
 
-/** Names that the SDK gives to failed connections and to incomplete answers. */
+/** The SDK's codes for failed connections and incomplete responses. */
 const BROKEN: ReadonlySet<string> = new Set(['REQUEST_SEND_ERROR', 'PARSE_ERROR']);
 
 export function diagnose(thrown: unknown, now: number = Date.now()): Diagnosis {
   const error = asError(thrown) as Partial<RestError> & Partial<AuthenticationError> & Error;
   const { response, statusCode: status } = error;
   const code = response?.headers.get('x-ms-error-code') ?? error.code ?? error.name;
-  // Errors of logins repeat their advice over many lines.
+  // Authentication errors repeat their advice over many lines.
   const message = [firstLine(error.errorResponse?.errorDescription ?? error.message), detailOf(response?.bodyAsText)]
     .filter((text) => text !== '')
     .join('; ');
@@ -63,7 +63,7 @@ function firstLine(text: string): string {
   return text.trim().split(/\r?\n/, 1)[0]!.replace(/\.$/, '');
 }
 
-/** Says which part of a login is wrong. A signature and the text that it signs are not shown. */
+/** Extracts which part of the credentials is wrong. The signature and the signed string are never shown. */
 function detailOf(body: string | null | undefined): string {
   const detail = /<AuthenticationErrorDetail>([^<]*)</.exec(body ?? '')?.[1] ?? '';
   return /string to sign/i.test(detail) ? 'the signature does not match' : firstLine(detail);
@@ -71,7 +71,7 @@ function detailOf(body: string | null | undefined): string {
 
 function faultOf(answer: Answer): Fault {
   const { code, message } = answer;
-  // With the code AuthorizationFailure, this is the answer of Azurite to a wrong key.
+  // Azurite responds to a wrong key with this message and the code AuthorizationFailure.
   if (/^Server failed to authenticate/i.test(message)) return 'login';
   return BY_CODE[code] ?? (BROKEN.has(code) ? 'transient' : generalFault(answer));
 }

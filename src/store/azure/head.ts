@@ -1,14 +1,14 @@
-/** Asks for the properties of a blob. */
+/** Fetches the properties of a blob. */
 import { exists } from '../object-errors.ts';
 import type { CallOptions, ObjectInfo } from '../types.ts';
 import { CallFault } from '../calls.ts';
 import type { Container } from './container.ts';
 
-/** Azure keeps no checksum of a blob in blocks. This one is stored in the moment in which the blob becomes visible. */
+/** Azure keeps no checksum for a blob uploaded in blocks. This metadata entry is stored atomically when the blob becomes visible. */
 const CRC32 = 'crc32';
 
 export interface Head extends ObjectInfo {
-  /** Undefined for a blob that another program wrote. */
+  /** Undefined for a blob that another tool wrote. */
   readonly crc32: string | undefined;
   /** The account had versioning when the blob was written. */
   readonly isVersion: boolean;
@@ -57,7 +57,7 @@ export async function headBlob(container: Container, key: string, { signal }: Ca
   }
 }
 
-/** Saves a needless upload. */
+/** Avoids an unnecessary upload. */
 export async function refuseExisting(container: Container, key: string, options: CallOptions): Promise<void> {
   if ((await headBlob(container, key, options)) !== undefined) throw exists(container.location, key);
 }

@@ -4,14 +4,14 @@ import type { Login } from './login.ts';
 
 const BY_CODE: Readonly<Record<string, string>> = {
   AuthorizationFailure:
-    'the firewall of the account probably refuses this machine: allow its address or network under Networking in the portal',
-  AuthorizationSourceIPMismatch: 'the SAS token is for other addresses than that of this machine',
-  KeyBasedAuthenticationNotPermitted: 'the account accepts no keys: use an identity (docs/stores.md)',
-  AccountRequiresHttps: 'the account needs TLS: set the endpoint to https://…',
+    'the storage account firewall probably blocks this host: allow its address or network under Networking in the Azure portal',
+  AuthorizationSourceIPMismatch: 'the SAS token does not allow the IP address of this host',
+  KeyBasedAuthenticationNotPermitted: 'the account does not allow shared key access: use an identity (docs/stores.md)',
+  AccountRequiresHttps: 'the account requires TLS: set the endpoint to https://…',
   ENOTFOUND: 'check the name of the storage account: there is no such host',
 };
 
-const ROLES = 'the identity needs the role Storage Blob Data Contributor on the container, a SAS token the permissions rcwdl';
+const ROLES = 'an identity needs the role Storage Blob Data Contributor on the container, and a SAS token needs the permissions rcwdl';
 
 export function wordsFor(diagnosis: Diagnosis, answer: string, login: Login | undefined, now: number = Date.now()): Words {
   return { ...generalWords(diagnosis, answer), ...reasonFor(diagnosis, login, now) };
@@ -26,12 +26,12 @@ function generalWords({ fault, code }: Diagnosis, answer: string): Words {
   switch (fault) {
     case 'no-container':
       return {
-        sentence: 'failed: there is no such container',
+        sentence: 'failed: the container does not exist',
         hint: 'create the container, or correct its name or the account',
       };
     case 'login':
       return {
-        sentence: `failed, because the login was refused: ${answer}`,
+        sentence: `failed, because the credentials were rejected: ${answer}`,
         hint: 'check the key, SAS token or identity of this store',
       };
     case 'denied':
@@ -43,32 +43,32 @@ function generalWords({ fault, code }: Diagnosis, answer: string): Words {
     case 'frozen':
       return {
         sentence: `failed: the blob is in the archive tier (${code})`,
-        hint: 'change its tier, which may take hours, and try again: az storage blob set-tier --tier Hot --container-name CONTAINER --name NAME',
+        hint: 'change its tier, which may take hours, and retry: az storage blob set-tier --tier Hot --container-name CONTAINER --name NAME',
       };
     default:
       return {};
   }
 }
 
-/** What probably caused a fault. */
+/** Describes the probable cause of a fault. */
 function reasonFor({ fault, code, message }: Diagnosis, login: Login | undefined, now: number): Words | undefined {
   if (login?.kind === 'sas' && (fault === 'login' || fault === 'denied')) {
     const { start, expiry } = sasPeriod(login.sas);
     if (expiry !== undefined && expiry.getTime() <= now)
       return {
         sentence: `failed: the SAS token expired at ${expiry.toISOString()}`,
-        hint: `put a new token into the same place (${login.from}); etcd-warden reads it again by itself`,
+        hint: `replace the token (${login.from}); etcd-warden re-reads it automatically`,
       };
     if (start !== undefined && start.getTime() > now)
       return {
         sentence: `failed: the SAS token is valid only from ${start.toISOString()}`,
-        hint: 'wait, make a token with an earlier start, or synchronise the clock of this machine',
+        hint: 'wait, create a token with an earlier start time, or synchronize the clock of this host',
       };
   }
   if (login?.kind === 'managed-identity' && code === 'CredentialUnavailableError')
     return {
-      sentence: `failed: the store has no key or SAS token, and this machine gives no identity: ${message}`,
-      hint: 'set accountKeyFile, sasTokenFile or connectionStringFile, or assign a managed identity to this machine (docs/stores.md)',
+      sentence: `failed: the store has no key or SAS token, and no managed identity is available on this host: ${message}`,
+      hint: 'set accountKeyFile, sasTokenFile or connectionStringFile, or assign a managed identity to this host (docs/stores.md)',
     };
   const hint = fault === 'login' ? undefined : BY_CODE[code];
   if (hint !== undefined) return { hint };

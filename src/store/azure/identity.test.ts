@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { patient } from './identity.ts';
 
 const token = { token: 'x', expiresOnTimestamp: 0 };
-const failure = (name: string) => Object.assign(new Error('no answer'), { name });
+const failure = (name: string) => Object.assign(new Error('no response'), { name });
 
 function answering(...answers: (typeof token | Error)[]) {
   const waited: unknown[] = [];
@@ -17,14 +17,14 @@ function answering(...answers: (typeof token | Error)[]) {
   return { credential, waited };
 }
 
-test('a machine that does not name its identity within a second is asked again, with more time', async () => {
+test('an identity endpoint that does not respond within a second is retried with a longer timeout', async () => {
   const { credential, waited } = answering(failure('CredentialUnavailableError'), token);
   expect(await patient(credential).getToken('storage')).toBe(token);
   expect(waited).toEqual([1_000, 4_000]);
 });
 
-test('a refusal is not repeated', async () => {
+test('a rejection is not retried', async () => {
   const { credential, waited } = answering(failure('AuthenticationError'));
-  await expect(patient(credential).getToken('storage')).rejects.toThrow('no answer');
+  await expect(patient(credential).getToken('storage')).rejects.toThrow('no response');
   expect(waited).toHaveLength(1);
 });

@@ -1,4 +1,4 @@
-/** Loads the SDK, so import this file only when there is a container. */
+/** Checks whether a container retains deleted blobs. This file loads the SDK, so import it only when an Azure store is configured. */
 import type { ContainerGetPropertiesResponse } from '@azure/storage-blob';
 import type { AzureStoreConfig } from '../../config/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
@@ -7,13 +7,16 @@ import { CallFault } from '../calls.ts';
 import { type Container, openContainer } from './container.ts';
 
 export interface DeletedBlobs {
-  /** As old versions, or because they cannot be deleted. Soft delete does not count: it ends by itself. */
+  /**
+   * Whether blobs remain, as old versions or because they cannot be deleted. Soft delete does not count, because it
+   * expires automatically.
+   */
   readonly stay: boolean;
-  /** The login may not ask whether blobs are immutable. A SAS token for one container can never have this right. */
+  /** Set if the credentials may not query whether blobs are immutable. A container-scoped SAS token can never have this permission. */
   readonly remark?: Remark;
 }
 
-/** @throws WardenError if the container cannot be asked */
+/** @throws WardenError if the container cannot be queried */
 export async function deletedBlobs(
   config: AzureStoreConfig,
   tools: { readonly logger: Logger },
@@ -23,7 +26,7 @@ export async function deletedBlobs(
   try {
     const settings = await settingsOf(container, signal);
     if (settings?.hasImmutabilityPolicy === true || settings?.hasLegalHold === true) return { stay: true };
-    // In an account with versions, each blob has the id of its present one.
+    // In an account with versioning, each blob has the ID of its current version.
     const page = await container.call(
       'LIST of versions',
       async (client, abortSignal) => {
@@ -41,7 +44,7 @@ export async function deletedBlobs(
   }
 }
 
-/** Undefined if the login may not read them. */
+/** Returns undefined if the credentials may not read the container properties. */
 async function settingsOf(container: Container, signal: AbortSignal): Promise<ContainerGetPropertiesResponse | undefined> {
   try {
     return await container.call('HEAD of the container', (client, abortSignal) => client.getProperties({ abortSignal }), {
@@ -57,6 +60,6 @@ async function settingsOf(container: Container, signal: AbortSignal): Promise<Co
 function unknownPolicy({ location }: Container): Remark {
   return {
     code: 'policy-unknown',
-    message: `${location}: the login may not see whether this container is immutable, so recorded changes are joined there; if it is immutable, they use twice the space. A role needs the action Microsoft.Storage/storageAccounts/blobServices/containers/read`,
+    message: `${location}: the credentials may not check whether this container is immutable, so change log segments are joined there; if it is immutable, they use twice the space. A role needs the action Microsoft.Storage/storageAccounts/blobServices/containers/read`,
   };
 }

@@ -11,7 +11,7 @@ interface Page {
   readonly next?: string;
 }
 
-/** Answers each request for a page, by its marker. */
+/** Responds to each page request according to its marker. */
 function containerWith(pages: Readonly<Record<string, Page>>): Container {
   const client = {
     listBlobsFlat: () => ({
@@ -35,8 +35,8 @@ function containerWith(pages: Readonly<Record<string, Page>>): Container {
 const keys = async (container: Container, startAfter = ''): Promise<string[]> =>
   (await Array.fromAsync(listBlobs(container, '', { signal, startAfter }))).map(({ key }) => key);
 
-describe('a list of blobs', () => {
-  test('of an account with a hierarchical namespace has no folders, and the order of every store', async () => {
+describe('a blob listing', () => {
+  test('of an account with a hierarchical namespace omits directories and has the same order as other stores', async () => {
     const folder = (name: string): { name: string; metadata: Record<string, string> } => ({ name, metadata: { hdi_isfolder: 'true' } });
     const container = containerWith({
       '': { names: [folder('etcd/prod'), 'etcd/prod/1', 'etcd/prod/2'], next: 'a' },
@@ -46,7 +46,7 @@ describe('a list of blobs', () => {
     expect(await keys(container, 'prod/1')).toEqual(['prod/2']);
   });
 
-  test('continues after empty pages, and has a blob once that moved to the next page', async () => {
+  test('continues after empty pages, and lists a blob only once if it moved to the next page', async () => {
     const container = containerWith({
       '': { names: [], next: 'a' },
       a: { names: ['etcd/1', 'etcd/2'], next: 'b' },
@@ -61,12 +61,12 @@ describe('a list of blobs', () => {
       code: 'store-misbehaves',
     });
     const endless = new Proxy({}, { get: (_, marker) => ({ names: [], next: `${String(marker)}+` }) });
-    await expect(keys(containerWith(endless))).rejects.toThrow('without an end');
+    await expect(keys(containerWith(endless))).rejects.toThrow('does not terminate');
   });
 });
 
 describe('old versions', () => {
-  test('of a deleted blob are told once, with the rule that removes them', async () => {
+  test('of a deleted blob are reported once, with the lifecycle rule that removes them', async () => {
     const versions = watchOldVersions(containerWith({ '': { names: [{ name: 'etcd/1', versionId: '2026' }] } }), 'backups', silentLogger);
     expect(versions.remarks).toEqual([]);
     await versions.look('etcd/1', signal);
@@ -76,7 +76,7 @@ describe('old versions', () => {
     ]);
   });
 
-  test('of other blobs, and a refused request, are no reason to warn', async () => {
+  test('of other blobs, and a rejected request, cause no warning', async () => {
     const others = watchOldVersions(containerWith({ '': { names: [{ name: 'etcd/12', versionId: '2026' }] } }), 'backups', silentLogger);
     await others.look('etcd/1', signal);
     const refused = watchOldVersions(containerWith({}), 'backups', silentLogger);

@@ -1,6 +1,6 @@
 /**
- * Accounts with a hierarchical namespace list folders first, and as blobs of their own; others sort by UTF-16.
- * So a list is sorted here, when it is complete.
+ * Accounts with a hierarchical namespace list directories first, as separate blobs. Other accounts sort by UTF-16. The
+ * listing is therefore sorted here once it is complete.
  */
 import type { ContainerListBlobFlatSegmentResponse } from '@azure/storage-blob';
 import { WardenError } from '../../errors.ts';
@@ -8,7 +8,7 @@ import { compareKeys, validPrefix } from '../keys.ts';
 import type { CallOptions, ObjectInfo } from '../types.ts';
 import type { Container } from './container.ts';
 
-/** Azure sends some empty pages, a broken server endless ones. */
+/** Azure returns some empty pages, but a broken server returns them forever. */
 const MAX_EMPTY_PAGES = 1_000;
 
 export async function* listBlobs(
@@ -31,10 +31,10 @@ export async function* listBlobs(
     }
     const next = page.continuationToken ?? '';
     if (next === '') break;
-    if (next === marker) throw misbehaves('repeats itself');
+    if (next === marker) throw misbehaves('returned the same page again');
     marker = next;
     emptyPages = found.size === before ? emptyPages + 1 : 0;
-    if (emptyPages > MAX_EMPTY_PAGES) throw misbehaves(`continues without an end: ${MAX_EMPTY_PAGES} pages in a row had nothing new`);
+    if (emptyPages > MAX_EMPTY_PAGES) throw misbehaves(`does not terminate: ${MAX_EMPTY_PAGES} consecutive pages had no new objects`);
   }
   yield* [...found.values()].sort((a, b) => compareKeys(a.key, b.key));
 }

@@ -9,7 +9,7 @@ test.each([
   ['an endpoint', { endpoint: 'https://acme-secondary.blob.core.windows.net' }],
   ['an endpoint with the account in its path', { endpoint: 'http://127.0.0.1:10000/acme-secondary' }],
   ['an account', { account: 'acme-secondary' }],
-])('requests to the readable copy of an account are signed with the name of the account: %s', (_, changes) => {
+])('requests to the read-only secondary are signed with the name of the primary account: %s', (_, changes) => {
   const { endpoint, login } = placeOf({ ...config, ...changes }, {});
   expect(endpoint).toContain('acme-secondary');
   expect(login).toEqual({ kind: 'key', account: 'acme', key });

@@ -1,4 +1,4 @@
-/** Finds out with which login, and where, a store reaches its container. */
+/** Determines the credentials and the endpoint with which a store reaches its container. */
 import { azureEndpoint } from '../../config/address.ts';
 import { parseAccountKey, parseConnectionString, parseSas, type AzureConnection } from '../../config/azure-secrets.ts';
 import type { AzureStoreConfig } from '../../config/types.ts';
@@ -6,7 +6,7 @@ import { WardenError } from '../../errors.ts';
 
 export type Login =
   | { readonly kind: 'key'; readonly account: string; readonly key: string }
-  /** @param from where the token comes from, for messages */
+  /** `from` names the source of the token, for messages. */
   | { readonly kind: 'sas'; readonly sas: string; readonly from: string }
   /** A client secret or certificate in the environment. */
   | { readonly kind: 'service-principal' }
@@ -14,22 +14,25 @@ export type Login =
   | { readonly kind: 'managed-identity'; readonly clientId: string | undefined };
 
 export interface Place {
-  /** Address of the Blob service. */
+  /** The URL of the Blob service. */
   readonly endpoint: string;
   readonly login: Login;
 }
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Reads the secrets again. @throws WardenError `config-invalid` */
+/**
+ * Re-reads the secrets on every call.
+ * @throws WardenError `config-invalid`
+ */
 export function placeOf(config: AzureStoreConfig, env: Environment = process.env): Place {
   const account = config.account ?? accountIn(config.endpoint);
   const given = configured(config) ?? (config.clientId === undefined ? fromEnvironment(account, env) : undefined);
   const name = account ?? given?.account ?? accountIn(given?.endpoint) ?? set(env['AZURE_STORAGE_ACCOUNT']);
   const endpoint = config.endpoint ?? given?.endpoint ?? (name === undefined ? undefined : azureEndpoint(name));
   if (endpoint === undefined || name === undefined)
-    throw new WardenError('config-invalid', `stores.${config.name} does not say in which storage account the container is`, {
-      hint: 'set account, or the variable AZURE_STORAGE_ACCOUNT',
+    throw new WardenError('config-invalid', `stores.${config.name} does not specify the storage account of the container`, {
+      hint: 'set account, or the environment variable AZURE_STORAGE_ACCOUNT',
     });
   if (given?.key !== undefined) return { endpoint, login: { kind: 'key', account: primaryOf(name), key: given.key } };
   if (given?.sas !== undefined) return { endpoint, login: { kind: 'sas', sas: given.sas, from: given.from } };
@@ -49,7 +52,7 @@ function configured({ accountKey, sasToken, connectionString }: AzureStoreConfig
   return connection === undefined ? undefined : { ...connection, from: connectionString!.origin };
 }
 
-/** The variables of the Azure CLI, unless they are for another account. */
+/** Reads the Azure CLI environment variables, unless they are for a different account. */
 function fromEnvironment(account: string | undefined, env: Environment): Given | undefined {
   const connection = parseConnectionString(env['AZURE_STORAGE_CONNECTION_STRING'] ?? '');
   if (connection !== undefined && [undefined, connection.account ?? accountIn(connection.endpoint)].includes(account))
@@ -69,19 +72,19 @@ function identityOf({ clientId }: AzureStoreConfig, env: Environment): Login {
   return { kind: 'managed-identity', clientId: clientId ?? set(env['AZURE_CLIENT_ID']) };
 }
 
-/** Requests to the readable copy of an account, `ACCOUNT-secondary`, are signed with the name of the account itself. */
+/** Requests to the read-only secondary, `ACCOUNT-secondary`, are signed with the name of the primary account. */
 function primaryOf(account: string): string {
   return account.replace(/-secondary$/, '');
 }
 
-/** `https://ACCOUNT.blob…`, or `http://127.0.0.1:10000/ACCOUNT` of an emulator. */
+/** Extracts the account from `https://ACCOUNT.blob…`, or from an emulator's `http://127.0.0.1:10000/ACCOUNT`. */
 function accountIn(endpoint: string | undefined): string | undefined {
   const url = endpoint === undefined ? null : URL.parse(endpoint);
   if (url === null) return undefined;
   return url.pathname.split('/')[1] || /^([a-z0-9]+(?:-secondary)?)\./.exec(url.hostname)?.[1];
 }
 
-/** Compose files and systemd units use an empty variable for an unset one. */
+/** Compose files and systemd units use an empty environment variable to mean unset. */
 function set(text: string | undefined): string | undefined {
   return text === undefined || text === '' ? undefined : text;
 }

@@ -1,4 +1,4 @@
-/** Finds out once whether the account keeps deleted blobs as old versions, which still cost money. */
+/** Checks once whether the account keeps deleted blobs as old versions, which still cost money. */
 import type { Logger } from '../../telemetry/logger.ts';
 import { asError } from '../../errors.ts';
 import type { Remark } from '../types.ts';
@@ -6,7 +6,7 @@ import type { Container } from './container.ts';
 
 export interface OldVersions {
   readonly remarks: readonly Remark[];
-  /** @param name of a blob that was just deleted */
+  /** @param name the name of a blob that was just deleted */
   look(name: string, signal: AbortSignal): Promise<void>;
 }
 
@@ -34,13 +34,13 @@ export function watchOldVersions(container: Container, containerName: string, lo
           });
       } catch (error) {
         signal.throwIfAborted();
-        logger.debug({ error: asError(error) }, 'the old versions of a deleted blob could not be listed');
+        logger.debug({ error: asError(error) }, 'cannot list the old versions of a deleted blob');
       }
     },
   };
 }
 
-/** For `az storage account management-policy create --policy`. */
+/** Returns the policy for `az storage account management-policy create --policy`. */
 function lifecycleRule(prefix: string): string {
   const definition = {
     actions: { version: { delete: { daysAfterCreationGreaterThan: 7 } } },

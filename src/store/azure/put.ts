@@ -8,7 +8,7 @@ import type { Attempt } from './calls.ts';
 import type { Container } from './container.ts';
 import { headBlob, metadataOf, type SentBlob } from './head.ts';
 
-/** Writes a blob with one request if its name is free. */
+/** Writes a blob with a single request, unless it already exists. */
 export async function putBlob(
   container: Container,
   key: string,
@@ -34,7 +34,7 @@ interface NewBlob {
   readonly tier?: string;
 }
 
-/** @param isData uses the configured access tier */
+/** @param isData whether to use the configured access tier */
 export function toCreate({ accessTier }: Container, sent: SentBlob, isData: boolean): NewBlob {
   return {
     conditions: { ifNoneMatch: '*' },
@@ -43,7 +43,10 @@ export function toCreate({ accessTier }: Container, sent: SentBlob, isData: bool
   };
 }
 
-/** Makes a blob visible. @throws WardenError `object-exists` when another writer was faster */
+/**
+ * Makes a blob visible.
+ * @throws WardenError `object-exists` if another writer created the blob first
+ */
 export async function createBlob(
   container: Container,
   what: string,
@@ -67,11 +70,11 @@ export async function createBlob(
       }),
   };
   await createObject(creation, settings.signal);
-  // Azure has compared an MD5 with each body that it received.
+  // Azure has verified the MD5 of each body that it received.
   return { key, size, crc32, confirmed: 'checksum' };
 }
 
-/** For the check by the service. */
+/** The service uses this hash to verify the body. */
 export function md5Of(body: Buffer): Buffer {
   return createHash('md5').update(body).digest();
 }

@@ -1,6 +1,6 @@
 /**
- * Reads blobs in order, one piece per request, and requests the next piece while the caller works. Each
- * request has its own retries, so that a long read succeeds on a bad line.
+ * Reads blobs sequentially, one chunk per request, and prefetches the next chunk while the caller works. Each request
+ * has its own retries, so that a long read succeeds on an unreliable link.
  */
 import { finished } from 'node:stream/promises';
 import type { BlobDownloadResponseParsed, ContainerClient } from '@azure/storage-blob';
@@ -15,7 +15,7 @@ const PIECE_BYTES = 4 << 20;
 
 interface Piece {
   readonly bytes: Buffer;
-  /** Length of the whole blob. */
+  /** The length of the entire blob. */
   readonly total: number;
   readonly etag: string | undefined;
 }
@@ -28,7 +28,7 @@ export interface ReadOptions extends CallOptions {
 /** @throws WardenError `object-missing`, `verification-failed`, `refused` above `maxLength` */
 export async function* readBlob(container: Container, key: string, options: ReadOptions): AsyncGenerator<Buffer> {
   const { range, maxLength = Infinity } = options;
-  const name = container.nameOf(key); // refuses an invalid key also for an empty range
+  const name = container.nameOf(key); // rejects an invalid key even for an empty range
   const start = range?.offset ?? 0;
   let end = range === undefined ? Infinity : start + range.length;
   if (end - start > maxLength && range !== undefined) throw tooLong(container.location, key, range.length, maxLength);
@@ -37,7 +37,7 @@ export async function* readBlob(container: Container, key: string, options: Read
   const request = (at: number, etag?: string): Promise<Piece> => {
     const wanted = { key, name, at, length: Math.min(PIECE_BYTES, end - at), etag };
     const piece = requestPiece(container, wanted, range === undefined ? maxLength : Infinity, signal);
-    // The caller may stop before it waits for this piece.
+    // The caller may stop before it awaits this chunk.
     piece.catch(() => {});
     return piece;
   };
@@ -65,7 +65,7 @@ interface Wanted {
   readonly name: string;
   readonly at: number;
   readonly length: number;
-  /** From the first answer: all bytes must come from the same blob. */
+  /** The ETag of the first response. All bytes must come from the same blob. */
   readonly etag: string | undefined;
 }
 
@@ -83,7 +83,7 @@ async function requestPiece(container: Container, wanted: Wanted, maxLength: num
     const { diagnosis, cause } = error;
     if (diagnosis.fault === 'missing') throw missing(location, key, cause);
     if (diagnosis.fault === 'changed')
-      throw new WardenError('verification-failed', `${location}: ${key} was replaced while it was read`, { cause });
+      throw new WardenError('verification-failed', `${location}: ${key} was replaced while it was being read`, { cause });
     // An empty blob has no first byte.
     return { bytes: Buffer.alloc(0), total: at, etag: undefined };
   }
@@ -107,17 +107,14 @@ async function download(
   try {
     const { first, last, total } = rangeOf(response);
     if (first !== at || last - at > length)
-      throw new WardenError(
-        'store-misbehaves',
-        `${location}: GET of ${key} from byte ${at} was answered with bytes ${first} to ${last - 1}`,
-      );
+      throw new WardenError('store-misbehaves', `${location}: GET of ${key} from byte ${at} returned bytes ${first} to ${last - 1}`);
     if (total > maxLength) throw tooLong(location, key, total, maxLength);
     const bytes = Buffer.allocUnsafeSlow(last - at);
     let filled = 0;
     body.on('data', (piece: Buffer) => {
       silence.refresh();
       filled += piece.copy(bytes, filled);
-      release(piece); // thousands of pieces would use much memory until the next garbage collection
+      release(piece); // thousands of chunks would hold a lot of memory until the next garbage collection
     });
     await finished(body, { writable: false });
     if (filled < bytes.length) throw new Error(`received less data than announced: ${filled} of ${bytes.length} bytes`);
@@ -130,7 +127,7 @@ async function download(
   }
 }
 
-/** @returns `last` is the first byte after the answer */
+/** @returns the byte range of the response, where `last` is exclusive */
 function rangeOf({ contentRange, contentLength = 0 }: BlobDownloadResponseParsed): { first: number; last: number; total: number } {
   const [, first, last, total] = /^bytes (\d+)-(\d+)\/(\d+)$/.exec(contentRange ?? '') ?? [];
   return first === undefined
@@ -138,7 +135,7 @@ function rangeOf({ contentRange, contentLength = 0 }: BlobDownloadResponseParsed
     : { first: Number(first), last: Number(last) + 1, total: Number(total) };
 }
 
-/** The type of the SDK's stream lacks this method. */
+/** The SDK's stream type omits this method. */
 function destroy(body: NodeJS.ReadableStream, error?: Error): void {
   (body as unknown as { destroy(error?: Error): void }).destroy(error);
 }

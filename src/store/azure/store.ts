@@ -1,4 +1,4 @@
-/** A store in a container of Azure Blob Storage. */
+/** A store in an Azure Blob Storage container. */
 import type { AzureStoreConfig } from '../../config/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { Tuning } from '../tuning.ts';
@@ -12,7 +12,10 @@ import { watchOldVersions } from './old-versions.ts';
 import { putBlob } from './put.ts';
 import { readBlob } from './read.ts';
 
-/** Connects to nothing yet. @throws WardenError `config-invalid` */
+/**
+ * Opens the store without connecting to it.
+ * @throws WardenError `config-invalid`
+ */
 export function openAzureStore(config: AzureStoreConfig, tools: { readonly logger: Logger; readonly tuning?: Partial<Tuning> }): Store {
   const container = openContainer(config, tools);
   const versions = watchOldVersions(container, config.container, tools.logger);
@@ -37,7 +40,7 @@ export function openAzureStore(config: AzureStoreConfig, tools: { readonly logge
     },
     list: (prefix, options) => listBlobs(container, prefix, options),
     delete: (key, options) => deleteBlob(container, versions, key, options),
-    // Azure removes the blocks of unfinished uploads by itself.
+    // Azure removes the blocks of unfinished uploads automatically.
     sweep: async () => ({ removed: [] }),
     trouble: () => container.trouble(),
     close: async () => container.close(),

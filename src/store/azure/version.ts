@@ -1,13 +1,13 @@
 /**
- * The version of the service that requests name. The SDK always names its newest one, which Azure Stack Hub,
- * national clouds and regions that are not updated yet refuse.
+ * Selects the API version of requests. The SDK always sends its newest version, which Azure Stack Hub,
+ * national clouds and regions that have not been updated yet reject.
  * https://learn.microsoft.com/rest/api/storageservices/previous-azure-storage-service-versions
  */
 import { newPipeline, type Pipeline, type StoragePipelineOptions } from '@azure/storage-blob';
 
-/** Azure Stack Hub has it since its update 2301. */
+/** Azure Stack Hub has supported this version since update 2301. */
 const OLDEST = '2020-10-02';
-/** The first one with the access tier Cold. */
+/** The first version with the Cold access tier. */
 const WITH_COLD = '2021-12-02';
 
 type Factory = Pipeline['factories'][number];

@@ -3,11 +3,14 @@ import type { LocalStoreConfig } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
 import type { Store } from '../types.ts';
 
-/** A store that this job must not touch, because its disk does not answer: no signal would end the job. It refuses everything at once. */
+/**
+ * A store that this job must not access because its disk is unresponsive: the job would block in uninterruptible sleep.
+ * Every call fails immediately.
+ */
 export function closedStore({ name, path }: LocalStoreConfig, reason: string): Store {
   const refuse = (): never => {
     throw new WardenError('store-unavailable', reason, {
-      hint: 'check the disk, or the file server, and the kernel log; the daemon goes on with this store when it answers',
+      hint: 'check the disk or the file server, and the kernel log; the daemon resumes using this store when the disk responds',
     });
   };
   const refuseLater = async (): Promise<never> => Promise.resolve().then(refuse);

@@ -12,7 +12,7 @@ function refusing(code: string): void {
   vi.mocked(unlink).mockRejectedValueOnce(Object.assign(new Error(code), { code }));
 }
 
-describe('deleting from a folder', () => {
+describe('deleting from a directory', () => {
   test('an immutable file is kept', async () => {
     refusing('EPERM');
     expect(await deleteObject('/tmp', 'object')).toEqual({

@@ -1,20 +1,20 @@
-/** Turns errors of the operating system into errors that users understand. */
+/** Translates operating system errors into errors that users understand. */
 import { dirname } from 'node:path';
 import { asError, type ErrorCode, WardenError } from '../../errors.ts';
 import { StoreFull } from '../full.ts';
 import { roomIn } from './room.ts';
 
 const MEANINGS: Readonly<Record<string, { code: ErrorCode; text: string; hint?: string }>> = {
-  ENOENT: { code: 'store-unavailable', text: 'does not exist', hint: 'check whether the folder was removed, or its disk unmounted' },
-  ENOTDIR: { code: 'store-unavailable', text: 'is not a folder, or is below a file' },
+  ENOENT: { code: 'store-unavailable', text: 'does not exist', hint: 'check whether the directory was removed or its disk was unmounted' },
+  ENOTDIR: { code: 'store-unavailable', text: 'is not a directory, or one of its parents is a file' },
   EROFS: {
     code: 'store-unavailable',
-    text: 'lies on a read-only file system',
-    hint: 'mount it writable; for the service of systemd, a drop-in with ReadWritePaths= makes the folder writable',
+    text: 'is on a read-only file system',
+    hint: 'mount it read-write; for the systemd service, a drop-in with ReadWritePaths= makes the directory writable',
   },
-  EACCES: { code: 'store-denied', text: 'cannot be used by this user' },
+  EACCES: { code: 'store-denied', text: 'cannot be accessed by this user' },
   EPERM: { code: 'store-denied', text: 'cannot be changed by this user' },
-  ELOOP: { code: 'refused', text: 'is a symbolic link', hint: 'a store follows no links below its own folder' },
+  ELOOP: { code: 'refused', text: 'is a symbolic link', hint: 'a store does not follow symbolic links below its own directory' },
   EIO: { code: 'disk-failed', text: 'failed with an input/output error', hint: 'check the disk, for example with dmesg' },
 };
 
@@ -30,8 +30,8 @@ export function isErrno(error: unknown, code: string): boolean {
 
 /**
  * Returns other errors unchanged.
- * @param path root of the store
- * @param needed bytes that the failed call wanted to write
+ * @param path the root of the store
+ * @param needed the number of bytes that the failed call tried to write
  */
 export async function localError(error: unknown, path: string, needed?: number): Promise<unknown> {
   const errno = (error as NodeJS.ErrnoException | undefined)?.code;
@@ -43,23 +43,26 @@ export async function localError(error: unknown, path: string, needed?: number):
   return new WardenError(meaning.code, `${path} ${meaning.text} (${errno})`, { hint, cause: error });
 }
 
-/** Names the exact file, because a single file of another user is enough to cause the error. */
+/** Names the exact file, because a single file that belongs to another user is enough to cause the error. */
 function ownerHint(error: NodeJS.ErrnoException, path: string): string {
-  // A folder that could not be made has no owner yet.
+  // A directory that could not be created has no owner, so name its parent.
   const at = error.syscall === 'mkdir' && error.path !== undefined ? dirname(error.path) : (error.path ?? path);
-  return `check the owner of ${at}: the whole store must belong to the user that runs etcd-warden (uid ${process.geteuid?.() ?? 'unknown'})`;
+  return `check the owner of ${at}: the entire store must belong to the user that runs etcd-warden (uid ${process.geteuid?.() ?? 'unknown'})`;
 }
 
 export function diskFull(path: string, free: number | undefined, needed: number | undefined, cause?: unknown): WardenError {
   const figures = `${free ?? 'unknown'} bytes free, ${needed ?? 'more'} needed`;
   const missing = free === undefined || needed === undefined ? undefined : Math.max(0, needed - free);
-  return new StoreFull(`${path} has no room: ${figures}`, missing, {
-    hint: 'free some space, run `etcd-warden prune`, or choose another folder',
+  return new StoreFull(`${path} is out of space: ${figures}`, missing, {
+    hint: 'free up space, run `etcd-warden prune`, or choose another directory',
     cause,
   });
 }
 
-/** Bytes that this user may still write at `path`, or at the nearest existing folder above it. Undefined if nothing tells. */
+/**
+ * Returns the bytes that this user may still write at `path` or its nearest existing ancestor, or undefined if that
+ * cannot be determined.
+ */
 export async function freeBytes(path: string): Promise<number | undefined> {
   for (let at = path; ; at = at.slice(0, at.lastIndexOf('/')) || '/') {
     try {

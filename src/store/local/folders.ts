@@ -1,4 +1,4 @@
-/** Folders below the root of a local store, where symbolic links are not allowed. */
+/** Manages the directories below the root of a local store, where symbolic links are not allowed. */
 import { lstat, mkdir, open, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { WardenError } from '../../errors.ts';
@@ -7,8 +7,8 @@ import { TEMPORARY_FOLDER } from '../keys.ts';
 import { isErrno } from './errors.ts';
 
 /**
- * Creates the folders for an object, for the owner of the store. The root must exist: its disk may be
- * unmounted.
+ * Creates the directories for an object and assigns them to the owner of the store. The root must already exist,
+ * because a missing root may mean an unmounted disk.
  */
 export async function makeFoldersOf(root: string, key: string): Promise<void> {
   let folder = root;
@@ -22,12 +22,12 @@ export async function makeFoldersOf(root: string, key: string): Promise<void> {
       if (!isErrno(error, 'EEXIST')) throw error;
       await refuseLink(folder);
     }
-    // An earlier process may have been killed before it synced the name.
+    // An earlier process may have been killed before it synced the directory entry.
     await syncFolder(parent);
   }
 }
 
-/** Best effort: an empty folder does no harm. */
+/** This is best effort, because an empty directory does no harm. */
 export async function removeEmptyFolders(root: string, folder: string): Promise<void> {
   for (let at = folder; at.startsWith(`${root}/`); at = dirname(at)) {
     try {
@@ -38,7 +38,7 @@ export async function removeEmptyFolders(root: string, folder: string): Promise<
   }
 }
 
-/** Path of an object that may not exist. */
+/** Returns the path of an object, which need not exist. */
 export async function pathOf(root: string, key: string): Promise<string> {
   const names = key.split('/');
   let folder = root;
@@ -49,10 +49,13 @@ export async function pathOf(root: string, key: string): Promise<string> {
   return join(folder, names.at(-1)!);
 }
 
-/** Linux answers EINVAL if the file system cannot sync folders, as on older SMB mounts. FUSE passes on other codes. */
+/** Linux returns EINVAL if the file system cannot sync directories, as on older SMB mounts. FUSE passes other codes through. */
 const UNSUPPORTED = ['EINVAL', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'];
 
-/** Makes new and removed names in the folder survive a power loss. @returns false when the file system cannot do that */
+/**
+ * Makes created and removed entries in the directory durable across a power loss.
+ * @returns false if the file system does not support that
+ */
 export async function syncFolder(folder: string): Promise<boolean> {
   const handle = await open(folder, 'r');
   try {
@@ -66,7 +69,7 @@ export async function syncFolder(folder: string): Promise<boolean> {
   }
 }
 
-/** Accepts a folder or nothing at this path. */
+/** Accepts only a directory or a missing path. */
 export async function refuseLink(folder: string): Promise<void> {
   const found = await lstat(folder).catch((error: unknown) => {
     if (isErrno(error, 'ENOENT')) return undefined;
@@ -74,7 +77,7 @@ export async function refuseLink(folder: string): Promise<void> {
   });
   if (found === undefined || found.isDirectory()) return;
   const what = found.isSymbolicLink()
-    ? 'is a symbolic link; a store follows no links below its own folder'
-    : 'is a file where a folder is needed';
+    ? 'is a symbolic link; a store does not follow symbolic links below its own directory'
+    : 'is a file, but must be a directory';
   throw new WardenError('refused', `${folder} ${what}`);
 }

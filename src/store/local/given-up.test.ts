@@ -14,12 +14,12 @@ import { openLocalStore } from './store.ts';
 const { signal } = new AbortController();
 const ID = '20261122T120000000Z-aaaaaa';
 
-describe('a process that was given up', () => {
+describe('a stuck process', () => {
   let folder = '';
   beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'given-up-'))));
   afterEach(() => rmSync(folder, { recursive: true }));
 
-  test('may still change its store, so nothing can be removed or held there until it is gone; new backups can be written', async () => {
+  test('blocks deletions and holds in its store until it is gone, but not new backups', async () => {
     const [hung, well, stateDir] = ['hung', 'well', 'state'].map((name) => join(folder, name)) as [string, string, string];
     const other = spawn('sleep', ['60']);
     const pid = other.pid!;
@@ -30,7 +30,7 @@ describe('a process that was given up', () => {
 
     const refusal = {
       code: 'refused',
-      message: `${hung} must not be changed now: process ${pid} (prune of prod) cannot be ended since 2026-11-22T12:00:00.000Z, and may still change backups there`,
+      message: `${hung} must not be changed now: process ${pid} (prune of prod) has been stuck since 2026-11-22T12:00:00.000Z, cannot be killed, and may still change backups there`,
     };
     const hold = encodeCheck({ schema: 1, time: '2026-11-22T12:00:00.000Z', tool: 'test', kind: 'hold', id: ID });
     const holdKey = checkKey('prod', ID, new Date(sinceMs), 'hold', randomBytes);
@@ -49,16 +49,16 @@ describe('a process that was given up', () => {
     expect(await store.delete('prod/old', { signal })).toEqual({ outcome: 'deleted' });
   });
 
-  test('is forgotten five minutes after its machine was started again', async () => {
+  test('expires five minutes after its host was rebooted', async () => {
     const noted = { pid: 7, verb: 'prune', cluster: 'prod', stores: ['/a'], sinceMs: Date.now() };
-    // The third part names the boot.
+    // The third field identifies the boot.
     await noteGivenUp(folder, 'warden-7-123-00000000-aaaaaaaaaaaa', noted);
     expect(await processesGivenUp(folder, Date.now() + 4 * 60_000)).toEqual([noted]);
     expect(await processesGivenUp(folder, Date.now() + 6 * 60_000)).toEqual([]);
     expect(readdirSync(join(folder, 'given-up'))).toEqual([]);
   });
 
-  test('does not count for its other stores once it is known which disk hangs', () => {
+  test('does not block its other stores once it is known which disk hangs', () => {
     const job = { pid: 7, verb: 'backup', cluster: 'prod', stores: ['/a', '/b'], sinceMs: 0 };
     const probe = { pid: 8, verb: 'probe', cluster: '', stores: ['/a'], sinceMs: 0 };
     expect(withSureStores([job])).toEqual([job]);

@@ -1,7 +1,8 @@
 /**
- * Processes that were given up, because no signal ends them: they wait in the kernel for a disk. What such a process had
- * begun may still happen when the disk answers again, for example the removal of a backup. So a file in the state folder
- * tells every etcd-warden on this machine which stores not to change until the process is gone.
+ * Tracks abandoned processes that no signal can kill because they are blocked on a disk in uninterruptible sleep. An
+ * operation that such a process started, such as deleting a backup, may still complete when the disk responds again. A
+ * file in the state directory therefore marks, for every etcd-warden on this host, which stores must not be changed
+ * until the process is gone.
  */
 import { readdir, readFile, rm, stat, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,35 +13,38 @@ import { fromDisk } from './wait.ts';
 
 export interface GivenUp {
   readonly pid: number;
-  /** What it did, such as `prune`; `probe` if it only asks whether the disk answers. */
+  /** The job kind, such as `prune`, or `probe` if the process only checks whether the disk responds. */
   readonly verb: string;
-  /** Empty for work that is not for one cluster. */
+  /** Empty for a job that does not belong to one cluster. */
   readonly cluster: string;
-  /** Paths of the local stores that it may be waiting for. */
+  /** The paths of the local stores on which the process may be blocked. */
   readonly stores: readonly string[];
-  /** Ms since 1970. */
+  /** Milliseconds since the Unix epoch. */
   readonly sinceMs: number;
 }
 
 const SCHEMA = 1;
 /**
- * The process may belong to another container, from where nothing shows whether it is gone, or to a time before the machine
- * was started again. The daemon there touches the file twice a minute.
+ * A record expires after this time if its process cannot be checked, because it belongs to another container or
+ * predates a reboot. The daemon that can see the process touches the file twice a minute.
  */
 const ELSEWHERE_MS = 5 * 60_000;
 
-/** @param name from `nameOfProcess`. @throws the error of the file system */
+/**
+ * @param name the result of `nameOfProcess`
+ * @throws the file system error
+ */
 export async function noteGivenUp(stateDir: string, name: string, process: GivenUp): Promise<void> {
   const text = `${JSON.stringify({ schema: SCHEMA, ...process })}\n`;
   await replaceSmallFile(join(folderOf(stateDir), name), text, { synced: false });
 }
 
-/** Call this when the process has ended. Otherwise the next look notices that. */
+/** Call this when the process has exited. Otherwise the next check removes the record. */
 export async function forgetGivenUp(stateDir: string, name: string): Promise<void> {
   await rm(join(folderOf(stateDir), name), { force: true });
 }
 
-/** Those that still exist. Forgets the others. */
+/** Returns the stuck processes that still exist, and removes the records of the others. */
 export async function processesGivenUp(stateDir: string, nowMs: number): Promise<readonly GivenUp[]> {
   const folder = folderOf(stateDir);
   const found: GivenUp[] = [];
@@ -57,7 +61,7 @@ export async function processesGivenUp(stateDir: string, nowMs: number): Promise
   return withSureStores(found);
 }
 
-/** When it is known which disk hangs, a process does not wait for its other stores. */
+/** Once it is known which disk hangs, a process no longer counts as blocked on its other stores. */
 export function withSureStores(processes: readonly GivenUp[]): readonly GivenUp[] {
   const hung = new Set(processes.flatMap(({ verb, stores }) => (verb === 'probe' ? stores : [])));
   return processes.map((process) => {
@@ -66,23 +70,23 @@ export function withSureStores(processes: readonly GivenUp[]): readonly GivenUp[
   });
 }
 
-/** @throws WardenError `refused` while a process that was given up may still change the store */
+/** @throws WardenError `refused` while a stuck process may still change the store */
 export async function requireNoneGivenUp(stateDir: string, store: string): Promise<void> {
   const process = (await processesGivenUp(stateDir, Date.now())).find(({ stores }) => stores.includes(store));
   if (process === undefined) return;
   throw new WardenError('refused', givenUpText(store, process), {
-    hint: 'make the disk or the file server answer again: the process then ends by itself',
+    hint: 'make the disk or the file server respond again: the process then exits on its own',
   });
 }
 
 export function hungText(store: string, sinceMs: number): string {
-  return `the disk of ${store} has not answered since ${new Date(sinceMs).toISOString()}`;
+  return `the disk of ${store} has not responded since ${new Date(sinceMs).toISOString()}`;
 }
 
 export function givenUpText(store: string, { pid, verb, cluster, sinceMs }: GivenUp): string {
   if (verb === 'probe') return hungText(store, sinceMs);
   const work = `${verb}${cluster === '' ? '' : ` of ${cluster}`}`;
-  return `${store} must not be changed now: process ${pid} (${work}) cannot be ended since ${new Date(sinceMs).toISOString()}, and may still change backups there`;
+  return `${store} must not be changed now: process ${pid} (${work}) has been stuck since ${new Date(sinceMs).toISOString()}, cannot be killed, and may still change backups there`;
 }
 
 function folderOf(stateDir: string): string {

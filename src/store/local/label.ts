@@ -5,9 +5,9 @@ import { WardenError } from '../../errors.ts';
 const LABEL_WITHIN_MS = 60_000;
 
 /**
- * Gives a replacement, and everything below it, the SELinux label of the original. Otherwise etcd may
- * not be allowed to read it. Does nothing on a kernel without SELinux.
- * @param options.hint for the error
+ * Recursively gives a replacement the SELinux label of the original. Otherwise etcd may not be allowed to read it. Does
+ * nothing on a kernel without SELinux.
+ * @param options.hint the hint for the error
  * @throws WardenError `refused`
  */
 export async function labelLike(
@@ -26,5 +26,5 @@ export async function labelLike(
   });
   signal.throwIfAborted();
   if (failure === undefined) return;
-  throw new WardenError('refused', `${path} cannot have the SELinux label of ${reference}: ${failure}`, { hint });
+  throw new WardenError('refused', `cannot give ${path} the SELinux label of ${reference}: ${failure}`, { hint });
 }

@@ -8,14 +8,14 @@ import { TEMPORARY_BESIDE } from './temporary-folder.ts';
 
 export interface ListWindow {
   readonly prefix: string;
-  /** Only keys after this one; empty: all keys. */
+  /** Only keys after this key are listed. Empty means all keys. */
   readonly startAfter: string;
   readonly signal: AbortSignal;
 }
 
 /**
- * Yields objects in the order of their keys. Holds the names of one folder at a time in memory.
- * @param below `''`, or a folder with a slash at its end
+ * Yields objects in key order. Holds the entries of only one directory at a time in memory.
+ * @param below `''`, or a directory with a trailing slash
  */
 export async function* walk(root: string, window: ListWindow, below = ''): AsyncGenerator<ObjectInfo> {
   const { prefix, startAfter, signal } = window;
@@ -43,13 +43,13 @@ export async function infoOf(path: string, key: string): Promise<ObjectInfo | un
   }
 }
 
-/** Keys of files, and of folders with a slash at their end. */
+/** Lists the keys of files, and of directories with a trailing slash. */
 async function keysIn(root: string, below: string): Promise<string[]> {
   let entries: Dirent[];
   try {
     entries = await readdir(join(root, below), { withFileTypes: true });
   } catch (error) {
-    // Another process removed the folder, so it was empty.
+    // Another process removed the directory, so it was empty.
     if (below !== '' && isErrno(error, 'ENOENT')) return [];
     throw error;
   }

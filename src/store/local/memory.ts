@@ -1,6 +1,6 @@
 /**
- * Remembers in the state folder which backups a local store held. Otherwise the empty folder of an
- * unmounted disk would look like a new store.
+ * Records in the state directory which backups a local store held. Otherwise the empty mount point of an unmounted disk
+ * would look like a new store.
  */
 import { createHash } from 'node:crypto';
 import { rm } from 'node:fs/promises';
@@ -9,39 +9,39 @@ import { parseKey } from '../../format/keys.ts';
 import { readSmallFile, replaceSmallFile } from './small-file.ts';
 
 const SCHEMA = 1;
-/** The newest of each folder: enough to recognise the folder, and to name missing backups. */
+/** The newest keys of each directory are enough to recognize the directory and to name missing backups. */
 const MAX_KEYS = 500;
 const MAX_CHARACTERS = 1_000_000;
-/** Recorded changes are written every few seconds, so only some of them are remembered. */
+/** Change log segments are written every few seconds, so only a few are recorded. */
 const FEW = 20;
 
-/** A folder that was at the path of the store at some time. */
+/** A directory that was at the store's path at some time. */
 export interface KnownFolder {
-  /** Mount point of its file system. */
+  /** The mount point of its file system. */
   readonly mount: string;
-  /** Keys of its manifests, oldest backup first. Of a store without backups: some of its recorded changes or files. */
+  /** The keys of its manifests, oldest backup first. For a store without backups, some keys of change log segments or file archives. */
   readonly manifests: readonly string[];
 }
 
 export interface Remembered extends KnownFolder {
-  /** Folders with backups that are hidden, because another file system was mounted over them. */
+  /** Directories whose backups are hidden because another file system was mounted over them. */
   readonly covered: readonly KnownFolder[];
-  /** Clusters whose folder was the mount point of a disk of their own. */
+  /** The clusters whose directory was the mount point of a separate disk. */
   readonly disks: readonly string[];
 }
 
 export interface StoreMemory {
   readonly stateDir: string;
-  /** Undefined when nothing is known. Never rejects. */
+  /** Returns undefined if nothing is recorded. Never rejects. */
   read(): Promise<Remembered | undefined>;
   /** Never rejects. */
   write(remembered: Remembered): Promise<void>;
   forget(): Promise<void>;
-  /** Whether this sentence was not the last one said about the store. Never rejects. */
+  /** Whether this message differs from the last one that was reported for the store. Never rejects. */
   isNew(sentence: string): Promise<boolean>;
 }
 
-/** @param path of the store */
+/** @param path the path of the store */
 export function storeMemory(stateDir: string, path: string): StoreMemory {
   const name = join(stateDir, 'stores', createHash('sha256').update(path).digest('hex').slice(0, 32));
   const file = `${name}.json`;
@@ -52,7 +52,7 @@ export function storeMemory(stateDir: string, path: string): StoreMemory {
         const text = await readSmallFile(file);
         return text.length > MAX_CHARACTERS ? undefined : decode(JSON.parse(text), path);
       } catch {
-        return undefined; // missing, damaged, or of another user
+        return undefined; // missing, damaged, or owned by another user
       }
     },
     async write(remembered) {
@@ -66,14 +66,17 @@ export function storeMemory(stateDir: string, path: string): StoreMemory {
     async isNew(sentence) {
       const said = `${name}.said`;
       if ((await readSmallFile(said).catch(() => undefined)) === sentence) return false;
-      // If it cannot be remembered, it is said again.
+      // If the message cannot be recorded, it is reported again next time.
       await replaceSmallFile(said, sentence, { synced: false }).catch(() => undefined);
       return true;
     },
   };
 }
 
-/** The newest manifests of all clusters, oldest backup first. Without any, a few other objects that nothing else has. */
+/**
+ * Returns the newest manifests of all clusters, oldest backup first. If there are none, returns a few other objects
+ * that identify the store.
+ */
 export function newestOf(keys: Iterable<string>): string[] {
   const nameOf = (key: string): string => key.slice(key.indexOf('/') + 1);
   const byName = (some: readonly string[]): string[] => some.toSorted((a, b) => nameOf(a).localeCompare(nameOf(b)));
@@ -86,13 +89,13 @@ export function isManifest(key: string): boolean {
   return parseKey(key)?.type === 'manifest';
 }
 
-/** Whether a store without backups can have this object: see `changes.stores` and `backup.filesStores`. */
+/** Whether a store without backups can hold this object: see `changes.stores` and `backup.filesStores`. */
 export function isApart(key: string): boolean {
   const type = parseKey(key)?.type;
   return type === 'changes' || type === 'files';
 }
 
-/** Whether more such objects need not be remembered. */
+/** Whether enough such objects have already been recorded. */
 export function hasEnough(manifests: readonly string[]): boolean {
   return manifests.length >= FEW || manifests.some(isManifest);
 }
@@ -101,7 +104,7 @@ function decode(value: unknown, path: string): Remembered | undefined {
   if (!isRecord(value) || value['schema'] !== SCHEMA || value['path'] !== path || !Array.isArray(value['covered'])) return undefined;
   const folder = asFolder(value);
   if (folder === undefined) return undefined;
-  // Earlier releases do not write this.
+  // State files from earlier releases have no `disks` field.
   const disks = Array.isArray(value['disks']) ? value['disks'].filter((name) => typeof name === 'string') : [];
   return { ...folder, covered: value['covered'].flatMap((each) => asFolder(each) ?? []), disks };
 }

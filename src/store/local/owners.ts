@@ -1,19 +1,19 @@
-/** Finds what one user has left in the store of another. The service then cannot write there, although root can. */
+/** Finds directories that one user created in another user's store. The service cannot write to them, although root can. */
 import { lstat, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { command } from '../../quote.ts';
 
-/** Folders of clusters, and of their checks. */
+/** This depth covers the cluster directories and their check directories. */
 const DEPTH = 2;
 
-/** @returns a sentence that names the folder and the command that mends it; undefined if the folders have one owner */
+/** @returns a message with the directory and the command that fixes it, or undefined if all directories have the same owner */
 export async function mixedOwners(root: string): Promise<string | undefined> {
   const owner = await stat(root).catch(() => undefined);
   if (owner === undefined) return undefined;
   const found = await folderOfOther(root, owner.uid, DEPTH);
   if (found === undefined) return undefined;
   const mend = command('chown', '-R', `--reference=${root}`, root);
-  return `${found.path} belongs to uid ${found.uid}, but the store to uid ${owner.uid}, who cannot write there: \`${mend}\``;
+  return `${found.path} belongs to uid ${found.uid}, but the store belongs to uid ${owner.uid}, which cannot write there: \`${mend}\``;
 }
 
 async function folderOfOther(folder: string, uid: number, depth: number): Promise<{ path: string; uid: number } | undefined> {

@@ -1,6 +1,6 @@
 /**
- * Checks that the folder of a store still holds its backups. An unmounted disk leaves an empty folder,
- * or one with backups from an earlier absence. A backup written there would count as complete, but
+ * Checks that the directory of a store still holds its backups. An unmounted disk leaves an empty directory, or one
+ * with backups from an earlier period when it was unmounted. A backup written there would count as complete, but would
  * disappear when the disk is mounted again.
  */
 import { lstat, readdir, stat } from 'node:fs/promises';
@@ -13,15 +13,18 @@ import { hasEnough, isApart, isManifest, newestOf, type KnownFolder, type Rememb
 import { resolveRoot } from './root.ts';
 import { command } from '../../quote.ts';
 
-/** Number of backups that a message names. */
+/** The maximum number of backups that a message lists. */
 const NAMED = 5;
 
 export interface Presence {
-  /** @throws WardenError `store-missing` when the folder that held the backups is not there */
+  /** @throws WardenError `store-missing` if the directory that held the backups is missing */
   confirm(root: string | undefined): Promise<void>;
-  /** The same for the disk of one cluster. @param key of an object, or its beginning */
+  /**
+   * Like `confirm`, for the disk of one cluster.
+   * @param key an object key or a key prefix
+   */
   confirmDisk(root: string, key: string): Promise<void>;
-  /** Names backups that a mount point hides, and how to read them. */
+  /** Reports the backups that a mount point hides, and how to read them. */
   covered(root: string): Promise<readonly Remark[]>;
   /** Call these after writing, deleting or listing. `listed` needs all keys with that prefix. */
   added(root: string, key: string): Promise<void>;
@@ -29,12 +32,12 @@ export interface Presence {
   listed(prefix: string, keys: readonly string[]): Promise<void>;
 }
 
-/** @param mountOf finds the mount point of the file system that contains a folder */
+/** @param mountOf finds the mount point of the file system that contains a directory */
 export function startPresence(
   path: string,
   { memory, mountOf = mountPointOf }: { memory: StoreMemory; mountOf?: ((folder: string) => Promise<string>) | undefined },
 ): Presence {
-  /** Called when the folder exists, but has none of the known backups. */
+  /** Handles a directory that exists but has none of the known backups. */
   async function judgeOther(root: string, before: Remembered): Promise<void> {
     const mount = await mountOf(root);
     const found = await firstObject(root);
@@ -44,9 +47,9 @@ export function startPresence(
     const now = { ...before, mount, manifests: found === undefined ? before.manifests : newestOf([found]), covered };
     if (isMountedOver) await memory.write(now);
     if (found === undefined) throw missing('is empty', now);
-    // The disk is not mounted, and these backups were written during an earlier absence.
+    // The disk is not mounted, and these backups were written when it was unmounted before.
     if (isBelow(before.mount, mount)) throw missing(`is no longer on the file system of ${before.mount}`, before);
-    // Another disk at the same mount point, with its own backups.
+    // This is a different disk at the same mount point, with its own backups.
     if (!isMountedOver) await memory.write(now);
   }
 
@@ -56,7 +59,7 @@ export function startPresence(
     const held = isManifest(newest) ? `${count}, the newest ${idOf(newest)}` : newest;
     const below = covered.length === 0 ? '' : '; the mount point hides older backups';
     return new WardenError('store-missing', `${path} ${how}: it held ${held}${below}`, {
-      hint: `mount its disk, or restore the folder; to start with an empty store, for example on a new disk: ${command('etcd-warden', 'accept-store', path, '--state-dir', memory.stateDir)}`,
+      hint: `mount its disk, or restore the directory; to start with an empty store, for example on a new disk: ${command('etcd-warden', 'accept-store', path, '--state-dir', memory.stateDir)}`,
     });
   }
 
@@ -71,8 +74,8 @@ export function startPresence(
     async confirm(root) {
       const before = await memory.read();
       if (before === undefined || before.manifests.length === 0) return;
-      if (root === undefined) throw missing('is gone', before);
-      // The newest first, because it is nearly always there.
+      if (root === undefined) throw missing('is missing', before);
+      // Check the newest first, because it almost always exists.
       for (const key of before.manifests.toReversed()) if (await isThere(root, key)) return;
       await judgeOther(root, before);
     },
@@ -83,7 +86,7 @@ export function startPresence(
       const own = manifests.filter((each) => clusterOf(each) === cluster);
       if (own.length === 0 || !disks.includes(cluster) || (await isDisk(join(root, cluster)))) return;
       for (const each of own.toReversed()) if (await isThere(root, each)) return;
-      throw missing(`lacks the disk of ${cluster}`, { manifests: own, covered: [] });
+      throw missing(`is missing the disk of ${cluster}`, { manifests: own, covered: [] });
     },
 
     async covered(root) {
@@ -95,13 +98,13 @@ export function startPresence(
         for (const key of manifests) if (!(await isThere(root, key))) lacking.push(key);
         if (lacking.length > 0) left.push({ mount, manifests: lacking });
       }
-      // Forget the backups that were copied to the new disk.
+      // Drop the backups that were copied to the new disk from the state.
       if (JSON.stringify(left) !== JSON.stringify(now.covered)) await memory.write({ ...now, covered: left });
       const manifests = left.flatMap((folder) => folder.manifests);
       if (manifests.length === 0) return [];
       const named = newestOf(manifests).slice(-NAMED).map(idOf).join(', ');
       const others = manifests.length > NAMED ? ` and ${manifests.length - NAMED} older ones` : '';
-      const message = `backups lie below a mount point, which hides them: ${named}${others}; ${await howToReach(root, path, mountOf)}`;
+      const message = `a mount point hides these backups: ${named}${others}; ${await howToReach(root, path, mountOf)}`;
       return [{ code: 'covered-backups', message }];
     },
 
@@ -127,7 +130,7 @@ export function startPresence(
 
     async listed(prefix, keys) {
       const before = await memory.read();
-      // Only written stores are remembered. A USB stick that was only read may disappear.
+      // Only stores that were written to are tracked. A USB stick that was only read may disappear.
       if (before === undefined) return;
       const known = before.manifests.filter((key) => key.startsWith(prefix));
       // The disk may have been unmounted during the listing.
@@ -139,8 +142,9 @@ export function startPresence(
 }
 
 /**
- * Lets a missing store start empty. For a present one, forgets the backups that a mount point hides.
- * @returns the memory before; undefined when there was none
+ * Allows a missing store to start empty. For a store that is present, discards the record of backups that a mount point
+ * hides.
+ * @returns the previous state, or undefined if there was none
  */
 export async function acceptStore(path: string, memory: StoreMemory): Promise<Remembered | undefined> {
   const isPresent = await startPresence(path, { memory })
@@ -160,7 +164,7 @@ async function mountPointOf(folder: string): Promise<string> {
   for (let at = folder; ; at = dirname(at)) if (at === '/' || (await stat(dirname(at))).dev !== dev) return at;
 }
 
-/** A bind mount of the parent folder shows the files that the mount point hides. */
+/** A bind mount of the parent directory shows the files that the mount point hides. */
 async function howToReach(root: string, path: string, mountOf: (folder: string) => Promise<string>): Promise<string> {
   const mount = await mountOf(root);
   const seen = join('/mnt', basename(mount), relative(mount, root));
@@ -174,7 +178,7 @@ async function isThere(root: string, key: string): Promise<boolean> {
   );
 }
 
-/** Looks only into folders of clusters. Others may be unreadable, such as `lost+found`. */
+/** Searches only cluster directories. Others, such as `lost+found`, may be unreadable. */
 async function firstObject(root: string): Promise<string | undefined> {
   const { signal } = new AbortController();
   for (const name of (await readdir(root)).filter((each) => NAME.test(each)))

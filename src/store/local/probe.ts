@@ -1,4 +1,4 @@
-/** Asks a disk whether it answers, in a process of its own: see daemon/disks.ts. */
+/** Probes whether a disk responds, in a separate process: see daemon/disks.ts. */
 import { constants } from 'node:fs';
 import { open, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -7,8 +7,8 @@ import { temporaryName } from '../temporary.ts';
 import { temporaryFolders } from './temporary-folder.ts';
 
 /**
- * Writes and syncs an empty file on each disk of the store: reads may come from memory while the disk hangs. An error is an
- * answer too, for example for a folder that does not exist yet.
+ * Writes and syncs an empty file on each disk of the store, because reads may be served from the page cache while the
+ * disk hangs. An error also counts as a response, for example for a directory that does not exist yet.
  */
 export async function probeDisk(store: string, { progress }: Pick<JobContext, 'progress'>): Promise<void> {
   progress({ step: 'ask', subject: store });

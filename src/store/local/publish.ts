@@ -1,9 +1,9 @@
 /**
- * Gives a durable file its final name, if the name is free. link(2) fails with EEXIST, but rename(2)
- * would replace the existing file.
+ * Gives a durable file its final name, unless that name exists. link(2) fails with EEXIST, whereas rename(2) would
+ * replace the existing file.
  *
- * Some network and FUSE file systems have no hard links. There the name is only checked before a
- * rename. But keys contain random ids, so two writers rarely use the same one.
+ * Some network and FUSE file systems have no hard links. There, the name is only checked before a rename. Keys contain
+ * random IDs, so two writers rarely use the same key.
  */
 import { link, lstat, rename, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -14,7 +14,7 @@ import { makeFoldersOf, pathOf, syncFolder } from './folders.ts';
 
 const NO_LINKS = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK'];
 
-/** @param temporary a synced file, which loses this name */
+/** @param temporary a synced file, whose temporary name is removed */
 export async function publish(root: string, temporary: string, key: string): Promise<void> {
   const target = await pathOf(root, key);
   crashPoint('before-rename');
@@ -24,8 +24,7 @@ export async function publish(root: string, temporary: string, key: string): Pro
       await linkOrRename(root, temporary, target, key);
       break;
     } catch (error) {
-      // A delete may have removed the new folder. Another attempt does not help if the file itself is
-      // gone.
+      // A deletion may have removed the new directory. A retry does not help if the file itself is gone.
       if (attempt === 3 || !isErrno(error, 'ENOENT')) throw error;
       await lstat(temporary);
     }
@@ -35,7 +34,7 @@ export async function publish(root: string, temporary: string, key: string): Pro
   await syncFolder(dirname(target));
   crashPoint('after-dir-fsync');
   await unlink(temporary).catch((error: unknown) => {
-    // Already gone after a rename.
+    // After a rename, the temporary name is already gone.
     if (!isErrno(error, 'ENOENT')) throw error;
   });
 }

@@ -8,8 +8,8 @@ import { pathOf } from './folders.ts';
 const BLOCK = 1 << 20;
 
 /**
- * Each block is a new buffer. The next one is read meanwhile: reads share the thread pool with
- * decoders, and wait behind them.
+ * Each block is a new buffer. The next block is prefetched, because reads share the thread pool with decoders and queue
+ * behind them.
  * @throws WardenError `object-missing`, `verification-failed`
  */
 export async function* readBlocks(root: string, key: string, range: Range | undefined, signal: AbortSignal): AsyncGenerator<Buffer> {

@@ -1,9 +1,9 @@
 import { statfs } from 'node:fs/promises';
 
 /**
- * Bytes that this user may still write to a folder. Undefined if its file system has no size: in ramfs, in tmpfs without a limit, and in
- * some of FUSE and 9p, all figures are zero, although there is room.
- * @throws the error of the file system
+ * Returns the bytes that this user may still write to a directory, or undefined if its file system has no size: ramfs,
+ * tmpfs without a limit, and some FUSE and 9p file systems report all zeros although they have free space.
+ * @throws the file system error
  */
 export async function roomIn(folder: string): Promise<number | undefined> {
   const { blocks, bavail, bsize } = await statfs(folder);

@@ -1,4 +1,4 @@
-/** The root folder of a local store: where it is, whether it may be used, and its creation. */
+/** Resolves, validates and creates the root directory of a local store. */
 import { lstat, mkdir, realpath, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { WardenError } from '../../errors.ts';
@@ -7,21 +7,21 @@ import { TEMPORARY_FOLDER } from '../keys.ts';
 import { isErrno } from './errors.ts';
 import { refuseLink, syncFolder } from './folders.ts';
 
-/** No store may be in one of these folders, except in /dev/shm. */
+/** A store must not be inside any of these directories, except in /dev/shm. */
 const SYSTEM = ['/bin', '/boot', '/dev', '/etc', '/lib', '/lib32', '/lib64', '/proc', '/sbin', '/sys', '/usr'];
-/** No store may be one of these folders, but it may be in one. */
+/** A store must not be one of these directories, but it may be inside one. */
 const SHARED = ['/', '/home', '/media', '/mnt', '/opt', '/root', '/run', '/srv', '/tmp', '/var', '/var/lib', '/var/tmp'];
 
 export interface Root {
-  /** Undefined when the folder does not exist yet. If it disappears later, this throws. */
+  /** Returns undefined if the directory does not exist yet. Throws if it disappears later. */
   forReading(): Promise<string | undefined>;
-  /** The same, but also checks that the right disk is mounted, because callers trust a listing. */
+  /** Like `forReading`, but also checks that the right disk is mounted, because callers trust a listing. */
   forListing(): Promise<string | undefined>;
-  /** Creates missing folders. */
+  /** Creates missing directories. */
   forWriting(): Promise<string>;
 }
 
-/** @param confirm throws when the folder is not the one that held the backups before */
+/** @param confirm throws if the directory is not the one that held the backups before */
 export function startRoot(path: string, confirm: (root: string | undefined) => Promise<void>): Root {
   let seen = false;
   let durable = false;
@@ -33,7 +33,7 @@ export function startRoot(path: string, confirm: (root: string | undefined) => P
     await confirm(resolved);
     if (resolved === undefined && seen) {
       throw new WardenError('store-unavailable', `${path} was removed while it was in use`, {
-        hint: 'restore the folder, or mount its disk',
+        hint: 'restore the directory, or mount its disk',
       });
     }
     seen ||= resolved !== undefined;
@@ -55,15 +55,15 @@ export function startRoot(path: string, confirm: (root: string | undefined) => P
   };
 }
 
-/** Simultaneous calls get one answer. If the disk hangs, each call of its own would take one of Node's four threads. */
+/** Concurrent calls share one result. If the disk hangs, each separate call would occupy one of Node's four pool threads. */
 function shared<T>(call: () => Promise<T>): () => Promise<T> {
   let flight: Promise<T> | undefined;
   return () => (flight ??= call().finally(() => (flight = undefined)));
 }
 
 /**
- * @returns undefined when the folder does not exist yet
- * @throws WardenError when the path cannot be a store
+ * @returns undefined if the directory does not exist yet
+ * @throws WardenError if the path cannot be a store
  */
 export async function resolveRoot(path: string): Promise<string | undefined> {
   let resolved: string;
@@ -72,15 +72,15 @@ export async function resolveRoot(path: string): Promise<string | undefined> {
   } catch (error) {
     if (!isErrno(error, 'ENOENT')) throw error;
     refuseSystem(path, path);
-    // Do not create the target of a dangling link: the configuration does not name that place.
+    // Do not create the target of a dangling symlink: the configuration does not name that path.
     const found = await lstat(path).catch(() => undefined);
     if (found === undefined) return undefined;
-    if (found.isSymbolicLink()) throw new WardenError('store-unavailable', `${path} is a symbolic link that leads nowhere`);
+    if (found.isSymbolicLink()) throw new WardenError('store-unavailable', `${path} is a dangling symbolic link`);
     return await resolveRoot(path); // another process has just created it
   }
   refuseSystem(path, resolved);
   if (!(await stat(resolved)).isDirectory()) {
-    throw new WardenError('store-unavailable', `${path} is a file, not a folder`, { hint: 'a local store needs a folder of its own' });
+    throw new WardenError('store-unavailable', `${path} is a file, not a directory`, { hint: 'a local store needs its own directory' });
   }
   return resolved;
 }
@@ -88,13 +88,13 @@ export async function resolveRoot(path: string): Promise<string | undefined> {
 function refuseSystem(path: string, resolved: string): void {
   const isSystem = SYSTEM.some((folder) => `${resolved}/`.startsWith(`${folder}/`)) && !`${resolved}/`.startsWith('/dev/shm/');
   if (!isSystem && !SHARED.includes(resolved)) return;
-  const leads = resolved === path ? '' : ` leads to ${resolved}, which`;
-  throw new WardenError('refused', `${path}${leads} belongs to the system`, {
-    hint: 'choose another folder, for example /var/backups/etcd',
+  const leads = resolved === path ? '' : ` resolves to ${resolved}, which`;
+  throw new WardenError('refused', `${path}${leads} is a system directory`, {
+    hint: 'choose another directory, for example /var/backups/etcd',
   });
 }
 
-/** Also when root makes the first backup of a service by hand: the folders belong to the owner of the folder around them. */
+/** New directories belong to the owner of their parent, even when root manually takes the first backup for a service. */
 async function makeFolder(folder: string): Promise<void> {
   try {
     await mkdir(folder, { mode: 0o700 });
@@ -108,8 +108,8 @@ async function makeFolder(folder: string): Promise<void> {
 }
 
 /**
- * Makes the names of the root and of the folders above it survive a power loss, also when an earlier
- * run created them: it may have been killed before the sync.
+ * Makes the directory entries of the root and its ancestors durable across a power loss, even if an earlier run created
+ * them: that run may have been killed before the sync.
  */
 async function syncNameOf(root: string): Promise<void> {
   const { dev } = await stat(root);
@@ -119,7 +119,7 @@ async function syncNameOf(root: string): Promise<void> {
     try {
       await syncFolder(parent);
     } catch (error) {
-      // A user without access to this folder has created nothing in it.
+      // A user without access to this directory cannot have created anything in it.
       if (isErrno(error, 'EACCES') || isErrno(error, 'EPERM')) return;
       throw error;
     }

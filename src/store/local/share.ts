@@ -1,6 +1,6 @@
 /**
- * What network shares, FUSE and FAT lack. Files can be written there, so backups can be. SMB refuses chmod with EPERM or EACCES, GVfs and
- * WebDAV with ENOTSUP.
+ * Detects features that network shares, FUSE and FAT lack. These file systems can store files, so backups work on them.
+ * SMB rejects chmod with EPERM or EACCES, and GVfs and WebDAV with ENOTSUP.
  */
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -10,7 +10,10 @@ import { syncFolder } from './folders.ts';
 
 const REFUSED_CHMOD: ReadonlySet<unknown> = new Set(['EPERM', 'EACCES', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EINVAL']);
 
-/** Mode 0600, also if the umask removed rights of the owner. @returns false when the file system refuses */
+/**
+ * Sets mode 0600, even if the umask removed permissions from the owner.
+ * @returns false if the file system rejects chmod
+ */
 export async function makePrivate(handle: Pick<FileHandle, 'chmod'>, mode = 0o600): Promise<boolean> {
   try {
     await handle.chmod(mode);
@@ -21,28 +24,31 @@ export async function makePrivate(handle: Pick<FileHandle, 'chmod'>, mode = 0o60
   }
 }
 
-/** The code of the warning that other users can read the backups, which is not about encrypted ones. */
+/** The code of the warning that other users can read the backups. It does not apply to encrypted backups. */
 export const READABLE = 'readable-backups';
 
 interface Lacks {
-  /** What the file system cannot do. This stays so: say it once. */
+  /** What the file system does not support. This does not change, so it is reported only once. */
   readonly limits: Remark | undefined;
   readonly warnings: readonly Remark[];
 }
 
-/** @param folder for temporary files. @param path of the store, for messages */
+/**
+ * @param folder the directory for temporary files
+ * @param path the path of the store, for messages
+ */
 export async function lacksOf(folder: string, path: string): Promise<Lacks> {
   const [syncs, { isPrivate, isReadable }] = await Promise.all([syncFolder(folder), tryMode(folder)]);
-  const lacks = [isPrivate ? [] : 'refuses chmod', syncs ? [] : 'cannot sync folders'].flat();
+  const lacks = [isPrivate ? [] : 'rejects chmod', syncs ? [] : 'cannot sync directories'].flat();
   if (lacks.length === 0) return { limits: undefined, warnings: [] };
-  const lost = syncs ? '' : ', but a power failure of the server can take the newest one';
+  const lost = syncs ? '' : ', but the newest backup can be lost if the server loses power';
   const limits = { code: 'limited-share', message: `the file system of ${path} ${lacks.join(' and ')}: backups work${lost}` };
   if (!isReadable) return { limits, warnings: [] };
-  const message = `other users of this machine can read the backups in ${path}: mount it with file_mode=0600,dir_mode=0700 (SMB, WebDAV) or umask=077 (FAT), or encrypt the backups (--recipients)`;
+  const message = `other users on this host can read the backups in ${path}: mount it with file_mode=0600,dir_mode=0700 (SMB, WebDAV) or umask=077 (FAT), or encrypt the backups (--recipients)`;
   return { limits, warnings: [{ code: READABLE, message }] };
 }
 
-/** The folder may belong to another user, who alone may change it. So a file of our own decides. */
+/** Only the owner may chmod the directory, and that may be another user. If so, test with a file that this process creates. */
 async function tryMode(folder: string): Promise<{ readonly isPrivate: boolean; readonly isReadable: boolean }> {
   const own = await open(folder, 'r');
   try {

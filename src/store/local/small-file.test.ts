@@ -10,7 +10,7 @@ beforeEach(() => {
   return () => removeFolder(own);
 });
 
-test.each([true, false])('creates folder and file, then replaces the file (synced: %s)', async (synced) => {
+test.each([true, false])('creates the directory and the file, then replaces the file (synced: %s)', async (synced) => {
   const path = join(folder, 'state', 'deep', 'main.json');
   await replaceSmallFile(path, 'first', { synced });
   expect([statSync(path).mode & 0o777, statSync(join(folder, 'state')).mode & 0o777]).toEqual([0o600, 0o700]);
@@ -30,7 +30,7 @@ test('a reader always finds a complete file', async () => {
   }
 });
 
-test('of two replacements at the same time, one stays whole', async () => {
+test('two concurrent replacements leave one complete file', async () => {
   const path = join(folder, 'main.json');
   const texts = ['a', 'b'].map((letter, index) => letter.repeat(500_000 * (1 + index)));
   for (let round = 0; round < 20; round++) {

@@ -1,13 +1,13 @@
-/** Reads and replaces small files outside the stores, such as those of the state folder. */
+/** Reads and replaces small files outside the stores, such as those in the state directory. */
 import { open, readFile, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { giveToOwnerOf, makeOwnedFolder } from '../../owner.ts';
 import { Places } from '../places.ts';
 import { fromDisk } from './wait.ts';
 
-/** These files are caches. The daemon goes on without them when their disk hangs. */
+/** These files are caches. The daemon continues without them if their disk hangs. */
 const LIMIT_MS = 20_000;
-/** Node has four threads for files. A disk that hangs must not take all of them. */
+/** Node has four pool threads for file I/O. A hung disk must not occupy all of them. */
 const places = new Places(2);
 
 function inTurn<T>(path: string, call: () => Promise<T>): Promise<T> {
@@ -19,9 +19,9 @@ export function readSmallFile(path: string): Promise<string> {
 }
 
 /**
- * Replaces a file (0600), and creates its folder (0700). At any time the file has either the old or the
+ * Atomically replaces a file (0600), and creates its directory (0700). At any time the file has either the old or the
  * new content.
- * @param synced false: after a power loss the file may be empty
+ * @param synced if false, the file may be empty after a power loss
  */
 export async function replaceSmallFile(path: string, text: string, { synced }: { readonly synced: boolean }): Promise<void> {
   await inTurn(path, async () => {
@@ -30,21 +30,21 @@ export async function replaceSmallFile(path: string, text: string, { synced }: {
   });
 }
 
-/** By this process, for temporary names. */
+/** Counts the replacements by this process, for unique temporary names. */
 let replaced = 0;
 
-/** As above, in an existing folder. */
+/** Like {@link replaceSmallFile}, but in an existing directory. */
 export async function replaceFile(
   path: string,
   text: string,
   { synced, mode }: { readonly synced: boolean; readonly mode: number },
 ): Promise<void> {
-  // A command may run at the same time as the daemon, and one process records the changes of many clusters.
+  // A command may run concurrently with the daemon, and one process records the change logs of many clusters.
   const next = `${path}.${process.pid}-${(replaced += 1)}.next`;
   try {
     const file = await open(next, 'w', mode);
     try {
-      // The umask may have removed rights of other users.
+      // The umask may have removed the permissions of other users.
       if ((mode & 0o077) !== 0) await file.chmod(mode);
       await file.writeFile(text);
       if (synced) await file.sync();

@@ -63,7 +63,7 @@ async function names(prefix = ''): Promise<string[]> {
 }
 
 describe('the root of a local store', () => {
-  test('the first check or write creates it, but not a read', async () => {
+  test('is created by the first check or write, but not by a read', async () => {
     store = at(join(folder, 'x/y/z'));
     expect(await names()).toEqual([]);
     expect(await store.head('a', { signal })).toBeUndefined();
@@ -78,14 +78,14 @@ describe('the root of a local store', () => {
     writeFileSync(path, 'a file');
     await expect(store.check(0, { signal })).rejects.toMatchObject({
       code: 'store-unavailable',
-      message: `${path} is a file, not a folder`,
+      message: `${path} is a file, not a directory`,
     });
     store = at(join(path, 'below'));
     await expect(store.check(0, { signal })).rejects.toMatchObject({ code: 'store-unavailable' });
   });
 
   test.each(['/etc', '/etc/backups', '/usr/local', '/', '/var', '/proc/self', '/dev'])(
-    '%s belongs to the system and is refused, directly and behind a link',
+    '%s is a system directory and is refused, directly and through a symlink',
     async (target) => {
       await expect(at(target).check(0, { signal })).rejects.toMatchObject({ code: 'refused' });
       if (existsSync(target)) {
@@ -96,9 +96,9 @@ describe('the root of a local store', () => {
     },
   );
 
-  test('a link to a folder is followed, a dangling link is refused', async () => {
+  test('a symlink to a directory is followed, and a dangling symlink is refused', async () => {
     symlinkSync(join(folder, 'real'), path);
-    await expect(put()).rejects.toMatchObject({ code: 'store-unavailable', message: expect.stringContaining('leads nowhere') });
+    await expect(put()).rejects.toMatchObject({ code: 'store-unavailable', message: expect.stringContaining('dangling symbolic link') });
     mkdirSync(join(folder, 'real'));
     await put();
     expect(existsSync(join(folder, 'real/a/b'))).toBe(true);
@@ -106,7 +106,7 @@ describe('the root of a local store', () => {
     expect(existsSync(join(store.spoolFolder!, 'spool'))).toBe(false);
   });
 
-  test('a folder that is created at the same moment is no link that leads nowhere', async () => {
+  test('a directory that is created concurrently is not mistaken for a dangling symlink', async () => {
     for (let i = 0; i < 200; i += 1) {
       const created = join(folder, `created-${i}`);
       const [root] = await Promise.all([resolveRoot(created), mkdir(created)]);
@@ -114,7 +114,7 @@ describe('the root of a local store', () => {
     }
   });
 
-  test('a folder that was removed during use is an error, not an empty store', async () => {
+  test('a directory that was removed during use is an error, not an empty store', async () => {
     await put();
     renameSync(path, `${path}-unmounted`);
     const calls = [put('c'), names(), store.head('a/b', { signal }), store.delete('a/b', { signal }), store.check(0, { signal })];
@@ -126,14 +126,14 @@ describe('the root of a local store', () => {
     expect(await names()).toEqual(['a/b']);
   });
 
-  describe('with a state folder', () => {
+  describe('with a state directory', () => {
     const KEYS = ['20261122T100000123Z-k3f9qa', '20261122T110000123Z-k3f9qb', '20261122T120000123Z-k3f9qc'].map(
       (id) => `prod/${id}.r41.json`,
     );
     let mounts: Record<string, string>;
     beforeEach(() => void (mounts = {}));
 
-    /** Opens the store like another process. */
+    /** Opens the store as another process would. */
     const again = (): Store =>
       openLocalStore({ type: 'local', name: 'local', path }, { stateDir: join(folder, 'state'), mountOf: async (at) => mounts[at] ?? '/' });
     const write = (key: string): Promise<unknown> => again().put(key, Buffer.from('{}'), { signal });
@@ -150,13 +150,13 @@ describe('the root of a local store', () => {
     ];
     const accept = (): Promise<unknown> => acceptStore(path, storeMemory(join(folder, 'state'), path));
 
-    test('a missing folder that held backups is refused until it returns', async () => {
+    test('a missing directory that held backups is refused until it returns', async () => {
       await write(KEYS[0]!);
       renameSync(path, `${path}-away`);
       for (const call of calls) {
         await expect(call()).rejects.toMatchObject({
           code: 'store-missing',
-          message: `${path} is gone: it held a backup, the newest 20261122T100000123Z-k3f9qa`,
+          message: `${path} is missing: it held a backup, the newest 20261122T100000123Z-k3f9qa`,
           hint: expect.stringContaining(`etcd-warden accept-store ${path} --state-dir ${join(folder, 'state')}`),
         });
       }
@@ -166,7 +166,7 @@ describe('the root of a local store', () => {
       expect(await listed()).toEqual(KEYS.slice(0, 2));
     });
 
-    test('an empty folder in its place is refused until a person accepts it', async () => {
+    test('an empty directory at the same path is refused until an operator accepts it', async () => {
       await write(KEYS[0]!);
       renameSync(path, `${path}-away`);
       mkdirSync(join(path, '.tmp'), { recursive: true });
@@ -179,7 +179,7 @@ describe('the root of a local store', () => {
       expect(await listed()).toEqual([KEYS[1]]);
     });
 
-    test('a folder without a memory is used as it is found', async () => {
+    test('a directory without recorded state is used as it is', async () => {
       await again().check(0, { signal });
       rmSync(path, { recursive: true });
       await put(KEYS[0]);
@@ -190,7 +190,7 @@ describe('the root of a local store', () => {
       expect(await listed()).toEqual([KEYS[2]]);
     });
 
-    test('a folder that lost only its manifests is accepted', async () => {
+    test('a directory that lost only its manifests is accepted', async () => {
       await write(KEYS[0]!);
       await put('prod/20261122T100000123Z-k3f9qa.db.zst');
       rmSync(join(path, KEYS[0]!));
@@ -209,7 +209,7 @@ describe('the root of a local store', () => {
       expect(await listed()).toEqual([KEYS[0]]);
     });
 
-    test('backups that a mount point hides are named until they are copied', async () => {
+    test('backups that a mount point hides are reported until they are copied', async () => {
       await write(KEYS[0]!);
       await write(KEYS[1]!);
       renameSync(path, `${path}-below`);
@@ -220,10 +220,10 @@ describe('the root of a local store', () => {
         await store_.check(0, { signal });
         return store_.remarks;
       };
-      const message = `backups lie below a mount point, which hides them: 20261122T100000123Z-k3f9qa, 20261122T110000123Z-k3f9qb; to read them: mount --bind ${folder} /mnt; then copy them: etcd-warden copy --missing --from /mnt/backups --to ${path}`;
+      const message = `a mount point hides these backups: 20261122T100000123Z-k3f9qa, 20261122T110000123Z-k3f9qb; to read them: mount --bind ${folder} /mnt; then copy them: etcd-warden copy --missing --from /mnt/backups --to ${path}`;
       expect(await remarks()).toEqual([{ code: 'covered-backups', message }]);
 
-      // After the disk is unmounted again, the hidden folder is not used as the store.
+      // After the disk is unmounted again, the hidden directory is not used as the store.
       renameSync(path, `${path}-disk`);
       renameSync(`${path}-below`, path);
       delete mounts[path];
@@ -239,7 +239,7 @@ describe('the root of a local store', () => {
       expect(await remarks()).toEqual([]);
     });
 
-    test('after acceptance a new disk starts empty, and hidden backups are still named', async () => {
+    test('after acceptance a new disk starts empty, and hidden backups are still reported', async () => {
       await write(KEYS[0]!);
       renameSync(path, `${path}-below`);
       mkdirSync(path);
@@ -258,9 +258,9 @@ describe('the root of a local store', () => {
     });
 
     test.each([
-      ['recorded changes', `prod/changes/${'0'.repeat(16)}/${'1'.padStart(19, '0')}-${'9'.padStart(19, '0')}-k3f9qa.zst`],
-      ['files of machines', 'prod/20261122T100000123Z-k3f9qa.files.tar.zst.age'],
-    ])('an empty folder in the place of one that held only %s is refused too', async (_what, key) => {
+      ['change log segments', `prod/changes/${'0'.repeat(16)}/${'1'.padStart(19, '0')}-${'9'.padStart(19, '0')}-k3f9qa.zst`],
+      ['host files', 'prod/20261122T100000123Z-k3f9qa.files.tar.zst.age'],
+    ])('an empty directory that replaces one with only %s is refused too', async (_what, key) => {
       await write(key);
       renameSync(path, `${path}-away`);
       mkdirSync(path);
@@ -284,10 +284,10 @@ describe('the root of a local store', () => {
       for (const call of [() => write(KEYS[1]!), listed])
         await expect(call()).rejects.toMatchObject({
           code: 'store-missing',
-          message: `${path} lacks the disk of prod: it held a backup, the newest 20261122T100000123Z-k3f9qa`,
+          message: `${path} is missing the disk of prod: it held a backup, the newest 20261122T100000123Z-k3f9qa`,
         });
       await write('shop/20261122T110000123Z-k3f9qa.r41.json');
-      // Its backups may have moved to the disk of the others.
+      // Its backups may have been moved to the disk of the other clusters.
       rmSync(own, { recursive: true });
       renameSync(`${path}-disk`, own);
       await write(KEYS[1]!);
@@ -310,44 +310,44 @@ describe('the root of a local store', () => {
     for (const each of ['main/checks', 'main/checks/b']) expect(statSync(join(path, each))).toMatchObject({ uid: service, gid: service });
   });
 
-  test.runIf(process.geteuid?.() === 0)('the first backup by hand leaves a store that the service can use', async () => {
+  test.runIf(process.geteuid?.() === 0)('a manual first backup leaves a store that the service can use', async () => {
     const service = 61_184;
     chownSync(dirname(path), service, service);
     await store.put('main/a', Buffer.from('by hand'), { signal });
     for (const each of ['', '.tmp', 'main', 'main/a']) expect(statSync(join(path, each))).toMatchObject({ uid: service, gid: service });
   });
 
-  test.runIf(process.geteuid?.() === 0)('a folder of another user is found, with the command that mends it', async () => {
+  test.runIf(process.geteuid?.() === 0)('a directory of another user is reported with the command that fixes it', async () => {
     await store.put('main/checks/a', Buffer.from('a'), { signal });
     expect(await mixedOwners(path)).toBeUndefined();
     chownSync(join(path, 'main/checks'), 61_184, 0);
     expect(await mixedOwners(path)).toBe(
-      `${path}/main/checks belongs to uid 61184, but the store to uid 0, who cannot write there: \`chown -R --reference=${path} ${path}\``,
+      `${path}/main/checks belongs to uid 61184, but the store belongs to uid 0, which cannot write there: \`chown -R --reference=${path} ${path}\``,
     );
   });
 
-  test('the error names a folder of another user', async () => {
+  test('the error names the directory that belongs to another user', async () => {
     vi.spyOn(process, 'geteuid').mockReturnValue(1_000);
     const denied = Object.assign(new Error('EACCES: permission denied'), { code: 'EACCES', path: join(path, 'main/checks') });
     expect(await localError(denied, path)).toMatchObject({
       code: 'store-denied',
       hint: expect.stringContaining(`the owner of ${path}/main/checks`),
     });
-    // One that cannot be made does not exist yet.
+    // A directory that cannot be created does not exist yet, so the hint names its parent.
     const unmade = Object.assign(denied, { syscall: 'mkdir', path: join(path, '.tmp') });
     expect(await localError(unmade, path)).toMatchObject({ hint: expect.stringContaining(`the owner of ${path}: `) });
   });
 
-  test('the error for a full disk names path, free and needed bytes', async () => {
+  test('the error for a full disk includes the path and the free and needed bytes', async () => {
     await expect(store.check(2 ** 52, { signal })).rejects.toMatchObject({
       code: 'disk-full',
-      message: expect.stringMatching(/backups has no room: \d+ bytes free, \d+ needed/),
+      message: expect.stringMatching(/backups is out of space: \d+ bytes free, \d+ needed/),
     });
   });
 });
 
 describe('a network share', () => {
-  /** Only the sync of folders fails, as the kernel has it. */
+  /** Makes only directory syncs fail, as the kernel does on such a share. */
   async function withoutFolderSync(code: string): Promise<void> {
     const handle = await open(folder);
     const prototype = Object.getPrototypeOf(handle) as { sync: () => Promise<void> };
@@ -359,7 +359,7 @@ describe('a network share', () => {
     });
   }
 
-  test.each(['EPERM', 'EACCES', 'ENOTSUP'])('that refuses chmod with %s takes backups, and leaves no temporary file', async (code) => {
+  test.each(['EPERM', 'EACCES', 'ENOTSUP'])('that rejects chmod with %s accepts backups and leaves no temporary file', async (code) => {
     await failing('chmod', code);
     await put();
     const spool = await createSpool(join(store.spoolFolder!, 'spool'), 10);
@@ -368,18 +368,18 @@ describe('a network share', () => {
     unlinkSync(spool.path);
     await store.check(1, { signal });
     expect(readdirSync(store.spoolFolder!)).toEqual([]);
-    expect(store.remarks).toMatchObject([{ code: 'limited-share', message: expect.stringContaining('refuses chmod: backups work') }]);
+    expect(store.remarks).toMatchObject([{ code: 'limited-share', message: expect.stringContaining('rejects chmod: backups work') }]);
   });
 
-  test.each(['EINVAL', 'ENOTSUP'])('that answers %s to the sync of a folder takes backups', async (code) => {
+  test.each(['EINVAL', 'ENOTSUP'])('that returns %s for a directory sync accepts backups', async (code) => {
     await withoutFolderSync(code);
     await put();
     expect(await store.delete('a/b', { signal })).toEqual({ outcome: 'deleted' });
     await store.check(1, { signal });
-    expect(store.remarks).toMatchObject([{ code: 'limited-share', message: expect.stringContaining('cannot sync folders') }]);
+    expect(store.remarks).toMatchObject([{ code: 'limited-share', message: expect.stringContaining('cannot sync directories') }]);
   });
 
-  test('a folder whose sync fails, and a file that cannot be synced, fail the backup', async () => {
+  test('a failed directory sync, and a file that cannot be synced, fail the backup', async () => {
     await put();
     await withoutFolderSync('EIO');
     await expect(put('c/d')).rejects.toMatchObject({ code: 'disk-failed' });
@@ -388,7 +388,7 @@ describe('a network share', () => {
     await expect(put('e/f')).rejects.toMatchObject({ code: 'disk-failed' });
   });
 
-  test('its limits are said once, and a warning comes each time if other users can read the files', async () => {
+  test('has its limitations reported once, and a warning every time if other users can read the files', async () => {
     const tools = { stateDir: join(folder, 'state') };
     const share = (): Store => openLocalStore({ type: 'local', name: 'local', path }, tools);
     await put();
@@ -412,8 +412,8 @@ describe('a network share', () => {
   });
 });
 
-describe('links and unexpected files below the root', () => {
-  test('links are not followed', async () => {
+describe('symlinks and unexpected files below the root', () => {
+  test('symlinks are not followed', async () => {
     await put();
     const outside = join(folder, 'outside');
     mkdirSync(outside);
@@ -429,13 +429,13 @@ describe('links and unexpected files below the root', () => {
     expect(readdirSync(outside)).toEqual(['secret']);
   });
 
-  test('a temporary folder that is a link is refused', async () => {
+  test('a temporary directory that is a symlink is refused', async () => {
     mkdirSync(path);
     symlinkSync(folder, join(path, '.tmp'));
     await expect(put()).rejects.toMatchObject({ code: 'refused' });
   });
 
-  test('a file instead of a folder is an error, and a folder is not an object', async () => {
+  test('a file instead of a directory is an error, and a directory is not an object', async () => {
     await put('a');
     await expect(put('a/b')).rejects.toMatchObject({ code: 'refused' });
     await put('c/d');
@@ -451,7 +451,7 @@ describe('links and unexpected files below the root', () => {
 });
 
 describe('writing to a broken disk', () => {
-  test.each(['EIO', 'ENOSPC', 'EDQUOT'] as const)('%s ends a write without leaving a file', async (code) => {
+  test.each(['EIO', 'ENOSPC', 'EDQUOT'] as const)('%s fails a write without leaving a file', async (code) => {
     await store.check(0, { signal });
     await failing('writeFile', code);
     await expect(put()).rejects.toMatchObject({ code: code === 'EIO' ? 'disk-failed' : 'disk-full' });
@@ -459,7 +459,7 @@ describe('writing to a broken disk', () => {
     expect(await names()).toEqual([]);
   });
 
-  test('EIO on fsync ends a write without a second fsync', async () => {
+  test('EIO on fsync fails a write without a second fsync', async () => {
     await put('first');
     const sync = await failing('sync', 'EIO');
     await expect(put()).rejects.toMatchObject({ code: 'disk-failed' });
@@ -509,7 +509,7 @@ describe('reading', () => {
     expect(lengths).toEqual([2 ** 20, 2 ** 20, 2 ** 20, 5]);
   });
 
-  test('a file that becomes shorter while it is read is an error', async () => {
+  test('a file that is truncated while it is being read is an error', async () => {
     await mkdir(path, { recursive: true });
     const file = join(path, 'large');
     writeFileSync(file, Buffer.alloc(4 * 2 ** 20, 'x'));
@@ -521,7 +521,7 @@ describe('reading', () => {
 });
 
 describe('deleting', () => {
-  test('empty folders are removed', async () => {
+  test('empty directories are removed', async () => {
     await put('checks/one/x');
     await put('checks/two/x');
     await store.delete('checks/one/x', { signal });
@@ -536,18 +536,18 @@ describe('deleting', () => {
 });
 
 describe('the sweep of temporary files', () => {
-  /** Beginning of the names that this process uses. */
+  /** The prefix of the names that this process uses. */
   const own = `warden-${process.pid}`;
 
-  test('only our files of dead processes are removed', async () => {
+  test('only our own files whose process has exited are removed', async () => {
     await put();
     const temporary = store.spoolFolder!;
     const { temporaryName } = await import('../temporary.ts');
     const living = temporaryName();
     const [, pid, start, place] = /^warden-(\d+)-(\d+)-([0-9a-f]+)-/.exec(living)!;
-    const dead = `warden-${pid}-${Number(start) - 1}-${place}-000000000000`; // the number was used again
-    const gone = `warden-4194999-1-${place}-000000000000`; // above the highest pid there is
-    const elsewhere = `${own}-${start}-00000000-000000000000`; // another machine or container
+    const dead = `warden-${pid}-${Number(start) - 1}-${place}-000000000000`; // the PID was reused
+    const gone = `warden-4194999-1-${place}-000000000000`; // above the highest possible PID
+    const elsewhere = `${own}-${start}-00000000-000000000000`; // another host or container
     const foreign = ['x', 'tmp-1', 'warden-1', `${dead}.bak`, '.nfs0001'];
     const old = new Date(Date.now() - 7_200_000);
     for (const name of [living, dead, gone, elsewhere, `${elsewhere.slice(0, -1)}1`, ...foreign]) {
@@ -574,7 +574,7 @@ describe('the sweep of temporary files', () => {
     expect(await store.sweep({ signal, olderThanMs: 0, now: new Date(Date.now() + 1e9) })).toEqual({ removed: [] });
   });
 
-  test('an unreadable temporary folder is an error, not an empty one', async () => {
+  test('an unreadable temporary directory is an error, and does not count as empty', async () => {
     await put();
     rmSync(store.spoolFolder!, { recursive: true });
     expect(await store.sweep({ signal, olderThanMs: 0, now: new Date() })).toEqual({ removed: [] });

@@ -1,6 +1,6 @@
 /**
- * A store in a folder. An object gets its name when its bytes are synced, and the call returns when the
- * name is synced too.
+ * A store in a directory. An object gets its name once its bytes are synced, and the call returns once the directory
+ * entry is synced too.
  */
 import { access, constants, unlink } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -25,9 +25,9 @@ import { fromDisk, nameDisk } from './wait.ts';
 import { writeSmall, writeSpool } from './write.ts';
 
 export interface LocalStoreTools {
-  /** For the memory of the store's backups: see memory.ts. */
+  /** Holds the record of the store's backups: see store-state.ts. */
   readonly stateDir: string;
-  /** Finds the mount point of the file system that contains a folder. Tests replace it. */
+  /** Finds the mount point of the file system that contains a directory. Tests replace it. */
   readonly mountOf?: (folder: string) => Promise<string>;
 }
 
@@ -59,7 +59,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
       }
     } catch (error) {
       isOver = true;
-      // If the disk hangs, this closes the file when it answers.
+      // If the disk hangs, this closes the file once the disk responds.
       void blocks.return?.().catch(() => undefined);
       throw await localError(error, path);
     } finally {
@@ -98,7 +98,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
         async () => {
           const at = await root.forWriting();
           const folder = join(at, TEMPORARY_FOLDER);
-          // Only the kernel knows about read-only mounts, access lists and security modules.
+          // Only the kernel knows about read-only mounts, ACLs and security modules.
           await access(folder, constants.W_OK | constants.X_OK);
           const { limits, warnings } = await lacksOf(folder, path);
           const isNews = limits !== undefined && (await memory?.isNew(limits.message)) !== false;
@@ -114,7 +114,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
       guarded(
         async () => {
           signal.throwIfAborted();
-          // It could remove the backup after the hold has succeeded.
+          // A stuck process could delete the backup after the hold has succeeded.
           if (isHold(key)) await requireSettled();
           const at = await root.forWriting();
           await presence?.confirmDisk(at, key);
@@ -137,7 +137,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
           return stored;
         });
       try {
-        // It may wait for the member. Its calls to the disk have limits of their own.
+        // An upload may wait for the member, so it has no timeout here. Its disk calls have their own timeouts.
         return await fromDisk(path, work, { signal: options.signal, limitMs: Infinity });
       } catch (error) {
         throw await localError(error, path, source.maxLength);
@@ -203,7 +203,7 @@ export async function deleteObject(root: string, key: string): Promise<DeleteRes
     await unlink(path);
   } catch (error) {
     if (isErrno(error, 'ENOENT')) return { outcome: 'absent' };
-    // Not an error, because every later attempt would fail too (chattr +i, +a).
+    // This is not an error, because every retry would fail too (chattr +i, +a).
     if (isErrno(error, 'EPERM'))
       return { outcome: 'kept', until: undefined, reason: 'the file system refuses to delete the file: it is immutable or append-only' };
     throw error;

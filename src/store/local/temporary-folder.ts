@@ -1,6 +1,6 @@
 /**
- * Temporary files must be on the disk of the object's folder: a name is given with a hard link, and there
- * are none between disks. A disk may be mounted at the folder of a cluster.
+ * Temporary files must be on the same disk as the object's directory, because they are published with a hard link,
+ * which cannot cross disks. A separate disk may be mounted at the directory of a cluster.
  */
 import { lstat, mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -9,13 +9,13 @@ import { giveToOwnerOf } from '../../owner.ts';
 import { TEMPORARY_FOLDER } from '../keys.ts';
 import { isErrno } from './errors.ts';
 
-/** In the folder of a cluster. No object has this name. */
+/** The temporary directory inside a cluster directory. No object has this name. */
 export const TEMPORARY_BESIDE = '.etcd-warden-tmp';
 
 /**
- * Calls `write` with the folder for temporary files, and once more with the one beside the object if the
- * first is on another disk. Two mounts of one disk have the same number, so only a failed link tells.
- * @throws WardenError `refused` if a disk is mounted further below
+ * Calls `write` with the temporary directory, and retries with the one next to the object if the first is on a
+ * different disk. Two mounts of one disk have the same device number, so only a failed link reveals this.
+ * @throws WardenError `refused` if a disk is mounted deeper in the tree
  */
 export async function besideObject<Result>(root: string, key: string, write: (folder: string) => Promise<Result>): Promise<Result> {
   const cluster = join(root, key.split('/')[0]!);
@@ -39,7 +39,7 @@ async function besideOrRefuse<Result>(cluster: string, key: string, write: (fold
 }
 
 function otherDisk(cluster: string, key: string, cause: unknown): WardenError {
-  return new WardenError('refused', `the folder of ${key} is on another disk than ${cluster}`, {
+  return new WardenError('refused', `the directory of ${key} is on a different disk than ${cluster}`, {
     hint: `mount the disk at ${cluster} or above it`,
     cause,
   });
@@ -56,7 +56,7 @@ async function makeIn(folder: string): Promise<string> {
   return temporary;
 }
 
-/** All that may hold temporary files. */
+/** Lists all directories that may hold temporary files. */
 export async function temporaryFolders(root: string): Promise<string[]> {
   const entries = await readdir(root, { withFileTypes: true });
   const below = entries.filter((entry) => entry.isDirectory() && entry.name !== TEMPORARY_FOLDER);

@@ -7,18 +7,18 @@ describe('a call to a disk', () => {
   beforeEach(() => void vi.useFakeTimers());
   afterEach(() => void vi.useRealTimers());
 
-  test('gives its result or its error', async () => {
+  test('returns its result or its error', async () => {
     expect(await fromDisk('/a/file', async () => Promise.resolve(1))).toBe(1);
     await expect(fromDisk('/a/file', async () => Promise.reject(new Error('EIO')))).rejects.toThrow('EIO');
   });
 
-  test('that hangs is left after two minutes; until it returns, its disk gets no other call, and other disks do', async () => {
+  test('that hangs times out after two minutes, and blocks further calls to that disk only until it returns', async () => {
     nameDisk('/hung/store');
     const call = Promise.withResolvers<string>();
     const first = fromDisk('/hung/store/a/file', () => call.promise);
     first.catch(() => {});
     await vi.advanceTimersByTimeAsync(120_000);
-    await expect(first).rejects.toMatchObject({ code: 'disk-failed', message: 'the disk of /hung/store has not answered for 2m' });
+    await expect(first).rejects.toMatchObject({ code: 'disk-failed', message: 'the disk of /hung/store has not responded for 2m' });
     const second = vi.fn<() => Promise<never>>(NEVER);
     await expect(fromDisk('/hung/store/other', second)).rejects.toMatchObject({ code: 'disk-failed' });
     expect(second).not.toHaveBeenCalled();
@@ -28,7 +28,7 @@ describe('a call to a disk', () => {
     expect(await fromDisk('/hung/store/other', async () => Promise.resolve('again'))).toBe('again');
   });
 
-  test('closes a file that was opened when the caller had gone on', async () => {
+  test('closes a file that was opened after the caller stopped waiting', async () => {
     const file = { close: vi.fn<() => Promise<void>>(async () => Promise.resolve()) };
     const opening = Promise.withResolvers<typeof file>();
     const opened = fromDisk('/late/file', () => opening.promise, { limitMs: 1000 });
@@ -39,7 +39,7 @@ describe('a call to a disk', () => {
     expect(file.close).toHaveBeenCalledOnce();
   });
 
-  test('may clean up after the signal, but not for longer than a moment', async () => {
+  test('may clean up after an abort, but only for a short grace period', async () => {
     const stop = new AbortController();
     const hung = fromDisk('/stopped/file', NEVER, { signal: stop.signal, limitMs: Infinity });
     hung.catch(() => {});
@@ -53,13 +53,13 @@ describe('a call to a disk', () => {
     await expect(hung).rejects.toThrow('stop');
   });
 
-  test('ends when the daemon has found out that the disk hangs, and the disk gets another chance a minute later', async () => {
+  test('fails when the daemon has detected that the disk hangs, and the disk is retried a minute later', async () => {
     nameDisk('/told');
     const waiting = fromDisk('/told/file', NEVER, { limitMs: Infinity });
     waiting.catch(() => {});
     const elsewhere = fromDisk('/elsewhere/file', () => new Promise((resolve) => setTimeout(resolve, 1000, 'fine')));
     disksHang(['/told']);
-    await expect(waiting).rejects.toMatchObject({ code: 'disk-failed', message: 'the disk of /told has not answered' });
+    await expect(waiting).rejects.toMatchObject({ code: 'disk-failed', message: 'the disk of /told has not responded' });
     await vi.advanceTimersByTimeAsync(1000);
     expect(await elsewhere).toBe('fine');
 
@@ -70,7 +70,7 @@ describe('a call to a disk', () => {
     expect(await fromDisk('/idle/file', async () => Promise.resolve('x'))).toBe('x');
   });
 
-  test('waits for its turn in a process of many clusters, so that a disk with several stores holds one thread', async () => {
+  test('is queued in a process that serves many clusters, so that a disk with several stores occupies one thread', async () => {
     for (const folder of ['/share/a', '/share/b']) takeTurns(folder, '00:32');
     const hung = Promise.withResolvers<string>();
     const called: string[] = [];

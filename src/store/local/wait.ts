@@ -1,50 +1,50 @@
 /**
- * Ends the wait for a disk that does not answer, for example because its file server is away. No signal ends a call that
- * waits in the kernel: it keeps one of the four threads that Node has for files, names and compression. So while one call
- * hangs, its disk gets no others.
+ * Applies timeouts to calls to an unresponsive disk, such as a hung NFS mount. No signal interrupts a call that is
+ * blocked in the kernel: it keeps one of the four pool threads that Node uses for file I/O, DNS lookups and
+ * compression. While one call hangs, further calls to its disk are therefore rejected.
  */
 import { dirname } from 'node:path';
 import { formatDurationShort } from '../../config/units.ts';
 import { WardenError } from '../../errors.ts';
 import { Places } from '../places.ts';
 
-/** A sync takes long while other programs write. The kernel reports a call that waits this long, too. */
+/** A sync is slow while other processes write. The kernel also reports a hung task after this time. */
 const LIMIT_MS = 2 * 60_000;
-/** For a sync of many megabytes, also on a network share that takes only a hundred kilobytes a second. */
+/** Allows for a sync of many megabytes, even on a network share that accepts only 100 kB/s. */
 export const SYNC_MS = 10 * 60_000;
-/** After the signal, a call may still clean up. */
+/** After an abort, a call gets this long to clean up. */
 const LAST_MS = 2_000;
-/** After the daemon has said that the disk hangs. A job that runs for hours then tries it again. */
+/** The delay after the daemon has reported the disk as hung. A job that runs for hours then retries the disk. */
 const AGAIN_MS = 60_000;
 
 interface Disk {
   readonly folder: string;
-  /** Ends the wait of a caller. */
+  /** Each function stops one caller from waiting. */
   readonly waits: Set<() => void>;
-  /** Calls whose callers have gone on. */
+  /** The number of hung calls whose callers have stopped waiting. */
   hanging: number;
-  /** Monotonic. */
+  /** A time on the monotonic clock. */
   notBeforeMs: number;
-  /** Undefined: its calls do not wait for each other. */
+  /** Undefined if calls to this disk are not serialized. */
   readonly turns?: Places;
 }
 
-/** By folder. */
+/** The disks by directory. */
 const disks = new Map<string, Disk>();
-/** By device: see {@link takeTurns}. */
+/** The disks by device: see {@link takeTurns}. */
 const shared = new Map<string, Disk>();
 
 interface WaitOptions {
-  /** Default: two minutes. Infinity for work that may wait for something else. */
+  /** Defaults to two minutes. Use Infinity for work that may wait for something other than the disk. */
   readonly limitMs?: number;
   readonly signal?: AbortSignal | undefined;
-  /** The call is not part of another one, so it can wait for its turn. */
+  /** Set if the call is not nested in another call, so that it can wait in the queue. */
   readonly inTurn?: boolean;
 }
 
 /**
- * @param path a store, or a file in its folder
- * @throws WardenError `disk-failed` when the disk does not answer in time; the reason of the signal a moment after it
+ * @param path a store, or a file in its directory
+ * @throws WardenError `disk-failed` if the disk does not respond in time, or the signal's reason shortly after an abort
  */
 export function fromDisk<T>(
   path: string,
@@ -66,7 +66,7 @@ export function fromDisk<T>(
     isHanging = true;
     disk.hanging += 1;
     leave(hangs(disk.folder, limitMs));
-    // Those that wait for their turn would wait as long as the disk hangs.
+    // Queued calls would otherwise wait for as long as the disk hangs.
     if (disk.turns !== undefined) for (const other of disk.waits) other();
   };
   const onAbort = (): void => void (last = setTimeout(() => leave(signal?.reason as Error), LAST_MS));
@@ -104,14 +104,14 @@ export function fromDisk<T>(
   return promise;
 }
 
-/** Does not wait for a disk that hangs: what was read or written before still counts. */
+/** Does not wait for a hung disk: earlier reads and writes remain valid. */
 export async function closeOnDisk(path: string, handle: { readonly close: () => Promise<void> }): Promise<void> {
   await fromDisk(path, () => handle.close()).catch((error: unknown) => {
     if (!(error instanceof WardenError)) throw error;
   });
 }
 
-/** The daemon has found out that these folders are on disks that hang: ends all waits for them. */
+/** Fails all pending calls for these directories, after the daemon has detected that their disks hang. */
 export function disksHang(folders: readonly string[]): void {
   for (const folder of folders) {
     const disk = diskOf(folder);
@@ -120,14 +120,14 @@ export function disksHang(folders: readonly string[]): void {
   }
 }
 
-/** Files in the folder of a store count as its disk. */
+/** Registers a store directory, so that all files below it count as one disk. */
 export function nameDisk(folder: string): void {
   if (!disks.has(folder)) disks.set(folder, newDisk(folder));
 }
 
 /**
- * For a process that works for many clusters: the calls of all stores on a device take turns, so that it holds one thread when it
- * hangs.
+ * Serializes the calls of all stores on a device, so that a hung device occupies only one thread. This is for a process
+ * that serves many clusters.
  */
 export function takeTurns(folder: string, device: string): void {
   let disk = shared.get(device);
@@ -152,12 +152,12 @@ function diskOf(path: string): Disk {
 
 function hangs(folder: string, forMs?: number): WardenError {
   const long = forMs === undefined || forMs === Infinity ? '' : ` for ${formatDurationShort(forMs)}`;
-  return new WardenError('disk-failed', `the disk of ${folder} has not answered${long}`, {
-    hint: 'check the disk, or the file server, and the kernel log; no process that waits for it can be ended',
+  return new WardenError('disk-failed', `the disk of ${folder} has not responded${long}`, {
+    hint: 'check the disk or the file server, and the kernel log; processes that are blocked on it cannot be killed',
   });
 }
 
-/** A file that opens after all must be closed here. */
+/** Closes a file that was opened after the caller stopped waiting. */
 function closeLate(value: unknown): void {
   if (typeof value === 'object' && value !== null && 'close' in value && typeof value.close === 'function')
     void Promise.resolve((value.close as () => unknown)()).catch(() => undefined);

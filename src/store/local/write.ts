@@ -17,10 +17,10 @@ import { makePrivate } from './share.ts';
 import { fromDisk, SYNC_MS } from './wait.ts';
 
 const BLOCK = 1 << 20;
-/** Syncing in steps keeps each sync short. An etcd on the same disk would wait for a long one. */
+/** Syncing incrementally keeps each sync short. An etcd on the same disk would have to wait for a long sync. */
 const SYNC_STEP = 64 << 20;
 
-/** @param folder for temporary files */
+/** @param folder the directory for temporary files */
 export async function writeSmall(root: string, folder: string, key: string, body: Buffer, signal: AbortSignal): Promise<StoredObject> {
   await refuseExisting(root, key);
   const temporary = join(folder, temporaryName());
@@ -35,8 +35,8 @@ export async function writeSmall(root: string, folder: string, key: string, body
 }
 
 /**
- * Publishes a spool in our own folder by a hard link, and copies any other one.
- * @param folder for temporary files
+ * Publishes a spool in the store's own temporary directory with a hard link, and copies any other spool.
+ * @param folder the directory for temporary files
  */
 export async function writeSpool(
   root: string,
@@ -59,7 +59,7 @@ export async function writeSpool(
   });
 }
 
-/** Compares devices too: a folder between the two may be a mount point. */
+/** Also compares devices, because a directory between the two may be a mount point. */
 async function isIn(folder: string, { source, handle }: SpoolReader): Promise<boolean> {
   if ((await realpath(dirname(source.path)).catch(() => undefined)) !== folder) return false;
   const [own, opened] = await Promise.all([lstat(folder), handle.stat()]);
@@ -67,9 +67,8 @@ async function isIn(folder: string, { source, handle }: SpoolReader): Promise<bo
 }
 
 /**
- * Returns when the bytes are durable and accepted. Also confirms that the disk returns what was
- * written.
- * @param folder for temporary files
+ * Returns when the bytes are durable and accepted. Also verifies that the disk returns what was written.
+ * @param folder the directory for temporary files
  * @param copy the file to copy the bytes to
  */
 async function follow(spool: SpoolReader, folder: string, key: string, options: UploadOptions, copy?: FileHandle): Promise<StoredObject> {
@@ -101,10 +100,7 @@ async function writeAll(handle: FileHandle, folder: string, bytes: Buffer): Prom
   for (let at = 0; at < bytes.length;) at += (await fromDisk(folder, () => handle.write(bytes, at))).bytesWritten;
 }
 
-/**
- * Never repeat a failed sync: the kernel forgets pages that it could not write, so the second one
- * succeeds (fsyncgate).
- */
+/** Never retry a failed sync: the kernel discards the pages that it could not write, so the second sync succeeds (fsyncgate). */
 async function sync(handle: FileHandle, folder: string): Promise<void> {
   crashPoint('before-fsync');
   await fromDisk(folder, () => handle.sync(), { limitMs: SYNC_MS });
@@ -116,7 +112,7 @@ async function confirmLength(handle: FileHandle, key: string, length: number): P
   if (size !== length) throw new WardenError('verification-failed', `${key} has ${size} bytes on disk, but ${length} were written`);
 }
 
-/** Refuses early, before any work. `publish` refuses again. */
+/** Fails early, before any work is done. `publish` checks again. */
 async function refuseExisting(root: string, key: string): Promise<void> {
   const path = await pathOf(root, key);
   if ((await lstat(path).catch(() => undefined)) !== undefined) throw exists(root, key);

@@ -14,33 +14,36 @@ interface ObjectName {
 type CustomerKey = { SSECustomerAlgorithm?: 'AES256'; SSECustomerKey?: string };
 type NewObject = CustomerKey & { ServerSideEncryption?: 'AES256' | 'aws:kms'; SSEKMSKeyId?: string; StorageClass?: StorageClass };
 
-/** Calls the bucket, and makes the parameters of these calls. */
+/** Calls the bucket, and builds the parameters for these calls. */
 export interface Bucket extends S3Calls {
   readonly Bucket: string;
-  /** `''`, or the prefix with a slash at its end. */
+  /** Either `''` or the prefix with a trailing slash. */
   readonly prefix: string;
-  /** Parameters that name an object. @throws WardenError `refused` for an invalid key */
+  /**
+   * Returns the parameters that identify an object.
+   * @throws WardenError `refused` for an invalid key
+   */
   object(key: string): ObjectName;
   /**
-   * Parameters to create an object.
-   * @param isData uses the configured storage class. Manifests must be readable at any time, which some
+   * Returns the parameters to create an object.
+   * @param isData whether to use the configured storage class. Manifests must be readable at any time, which some
    *   classes do not allow.
    */
   toCreate(key: string, isData: boolean): ObjectName & NewObject;
   /**
-   * Parameters for an existing object, or for parts of a new one. With SSE-C each call needs the key,
-   * because S3 does not keep it.
+   * Returns the parameters for an existing object, or for the parts of a new one. With SSE-C, each call needs the
+   * encryption key, because S3 does not store it.
    */
   toUse(key: string): ObjectName & CustomerKey;
-  /**
-   * Lists one object. Unlike HEAD, this returns an error with an explanation, and needs no rights
-   * outside of the prefix.
-   */
+  /** Lists one object. Unlike HEAD, this returns an error with an explanation, and needs no permissions outside the prefix. */
   probe(signal: AbortSignal): Promise<void>;
   close(): void;
 }
 
-/** Connects to nothing yet. @throws WardenError `config-invalid` */
+/**
+ * Opens the bucket without connecting to it.
+ * @throws WardenError `config-invalid`
+ */
 export function openBucket(config: S3StoreConfig, tools: { readonly logger: Logger; readonly tuning?: Partial<Tuning> }): Bucket {
   const { bucket: Bucket, storageClass } = config;
   const normal = normalisePrefix(config.prefix);
@@ -80,9 +83,13 @@ function customerKeyOf(config: S3StoreConfig): CustomerKey {
   // Node decodes any form of base64, but S3 accepts only the strict one.
   const key = Buffer.from(config.customerKey?.read() ?? '', 'base64');
   if (key.length !== 32) {
-    throw new WardenError('config-invalid', `stores.${config.name}.customerKey must be base64 of 32 bytes, but has ${key.length} bytes`, {
-      hint: 'create a key with `openssl rand -base64 32`, and keep a copy elsewhere: without the key no backup can be read',
-    });
+    throw new WardenError(
+      'config-invalid',
+      `stores.${config.name}.customerKey must be 32 bytes encoded as base64, but has ${key.length} bytes`,
+      {
+        hint: 'create a key with `openssl rand -base64 32`, and keep a copy elsewhere: without the key no backup can be read',
+      },
+    );
   }
   return { SSECustomerAlgorithm: 'AES256', SSECustomerKey: key.toString('base64') };
 }

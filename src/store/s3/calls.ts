@@ -8,7 +8,7 @@ import { diagnose } from './faults.ts';
 import { wordsFor } from './hints.ts';
 import type { Features, Service } from './service.ts';
 
-/** @param signal replaces the signal of the attempt, which ends at the deadline */
+/** @param signal replaces the signal of the attempt, which aborts at the deadline */
 export type Send = <Input extends ServiceInputTypes, Output extends ServiceOutputTypes>(
   command: $Command<Input, Output, S3ClientResolvedConfig, ServiceInputTypes, ServiceOutputTypes>,
   signal?: AbortSignal,
@@ -17,9 +17,9 @@ export type Send = <Input extends ServiceInputTypes, Output extends ServiceOutpu
 export type Attempt<T> = (send: Send, service: Service, signal: AbortSignal) => Promise<T>;
 
 interface S3Settings extends CallSettings {
-  /** Features that the request uses. If the service refuses one, the next attempt does without it. */
+  /** The features that the request uses. If the service rejects one, the retry omits it. */
   readonly uses?: Features;
-  /** For HEAD requests: an error has only a status, so another call must find out the cause. */
+  /** Set for HEAD requests. Their errors have only a status, so another call must determine the cause. */
   readonly bodyless?: boolean;
 }
 
@@ -27,17 +27,20 @@ export interface S3Calls extends Omit<Calls, 'call'> {
   call<T>(what: string, attempt: Attempt<T>, settings: S3Settings): Promise<T>;
 }
 
-/** After a rotation the old keys are unknown, expired or sign wrongly, and their files may have the new ones. */
+/**
+ * After a rotation, the old access keys are unknown, expired or produce wrong signatures, and their files may already
+ * contain the new keys.
+ */
 const MAX_RENEWALS = 2;
 
-/** @param explain a cheap call with explained errors */
+/** @param explain a cheap call whose errors have a body */
 export function createS3Calls(config: S3StoreConfig, clients: Clients, target: Target, explain: Attempt<unknown>): S3Calls {
   async function send<T>(attempt: Attempt<T>, signal: AbortSignal): Promise<T> {
     const { client, service } = await clients.current();
     return attempt((command, abortSignal = signal) => client.send(command, { abortSignal }), service, signal);
   }
 
-  /** Without a body, expired keys, a wrong host name and a missing right look the same. */
+  /** Without a body, expired access keys, a wrong host name and a missing permission look the same. */
   async function explained(diagnosis: Diagnosis, { bodyless, signal }: S3Settings): Promise<Diagnosis> {
     if (bodyless !== true || (diagnosis.status !== 400 && diagnosis.status !== 403) || diagnosis.fault === 'clock') return diagnosis;
     try {
@@ -64,7 +67,7 @@ export function createS3Calls(config: S3StoreConfig, clients: Clients, target: T
           hasMoved = true;
           clients.moveTo(region);
         } else {
-          // The SDK would correct the clock of the next call. But backups are named after this clock.
+          // The SDK would correct the clock skew for the next call, but backups are named after this host's clock.
           if (fault === 'clock') clients.renew();
           return false;
         }

@@ -16,7 +16,7 @@ afterEach(() => {
   rmSync(folder, { recursive: true });
 });
 
-test('region and endpoint come from variables, then from the profile', async () => {
+test('the region and the endpoint come from environment variables, then from the profile', async () => {
   expect(await sharedSettings(undefined, {})).toEqual({ region: undefined, endpoint: undefined });
   writeFileSync(
     join(folder, 'config'),

@@ -1,9 +1,9 @@
 /**
- * Creates the SDK's client, and a new one when files or credentials change, or when the bucket is in
- * another region.
+ * Creates the SDK client, and recreates it when files or credentials change, or when the bucket is in a different
+ * region.
  *
- * The SDK's own retries are off: all calls would share their quota, and after a long outage the first
- * calls would have none left. calls.ts counts for each call instead.
+ * The SDK's own retries are disabled: all calls would share one retry quota, and after a long outage the first calls
+ * would have none left. calls.ts counts retries per call instead.
  */
 import { statSync } from 'node:fs';
 import { Agent as HttpsAgent } from 'node:https';
@@ -16,15 +16,15 @@ import { agentOptions, authorityOf, checkProxy } from '../agent.ts';
 import { serviceOf, type Service } from './service.ts';
 import { PlainAgent } from './sockets.ts';
 
-/** Credentials in files are read again after this time, because they may have been rotated. */
+/** Credential files are re-read after this time, because they may have been rotated. */
 const CREDENTIALS_LAST_MS = 30_000;
 /** The SDK refreshes credentials this long before they expire. */
 const SDK_REFRESH_AHEAD_MS = 5 * 60_000;
 
 export interface Clients {
-  /** For the next attempt. */
+  /** Returns the client for the next attempt. */
   current(): Promise<{ readonly client: S3Client; readonly service: Service }>;
-  /** The next attempt reads the credentials again. */
+  /** Makes the next attempt re-read the credentials. */
   renew(): void;
   moveTo(region: string): void;
   close(): void;
@@ -32,7 +32,7 @@ export interface Clients {
 
 export function createClients(config: S3StoreConfig): Clients {
   checkProxy(config);
-  // Calls may still use an old client, so all stay open until the end.
+  // Calls may still be using an old client, so all clients stay open until the store is closed.
   const made: S3Client[] = [];
   let region: string | undefined;
   let client: S3Client | undefined;
@@ -44,7 +44,7 @@ export function createClients(config: S3StoreConfig): Clients {
     async current() {
       const shared = await (settings ??= sharedSettings(config.profile));
       const endpoint = config.endpoint ?? shared.endpoint;
-      // Few servers except Amazon's have a host name for each bucket.
+      // Few servers other than AWS have a host name for each bucket.
       const pathStyle = config.pathStyle || (config.endpoint === undefined && endpoint !== undefined);
       const known = (service ??= serviceOf({ ...config, pathStyle }, endpoint));
       const now = [known.pathStyle, ...filesOf(config).map(stampOf)].join(' ');
@@ -76,7 +76,7 @@ interface SharedSettings {
   readonly endpoint: string | undefined;
 }
 
-/** From the environment or the shared AWS files, as in AWS's own tools. */
+/** Reads the settings from the environment or the shared AWS files, as the AWS tools do. */
 export async function sharedSettings(profile: string | undefined, env: NodeJS.ProcessEnv = process.env): Promise<SharedSettings> {
   const { configFile, credentialsFile } = await loadSharedConfigFiles({ ignoreCache: true });
   const name = getProfileName(profile === undefined ? {} : { profile });
@@ -97,7 +97,7 @@ interface Where {
   readonly region: string | undefined;
 }
 
-/** `ignoreCache` makes the SDK read changed shared files again. */
+/** `ignoreCache` makes the SDK re-read shared files that have changed. */
 function clientConfig(config: S3StoreConfig, { endpoint, pathStyle, region }: Where): S3ClientConfig & { readonly ignoreCache: true } {
   const agent = agentOptions(config, endpoint, authorityOf(config));
   const credentials = explicitCredentials(config);
@@ -106,14 +106,14 @@ function clientConfig(config: S3StoreConfig, { endpoint, pathStyle, region }: Wh
     region: region ?? 'us-east-1',
     maxAttempts: 1,
     forcePathStyle: pathStyle,
-    // We compute the checksums ourselves. Older servers store the SDK's own ones as part of the body.
+    // We compute the checksums ourselves. Older servers store the SDK's checksums as part of the body.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
     expectContinueHeader: false,
     requestHandler: {
       // No socket timeout: each call has its own deadline.
       connectionTimeout: config.connectTimeoutMs,
-      // For some requests the SDK would create its own agent from options, without proxy and CA.
+      // Given only options, the SDK would create its own agent for some requests, without the proxy and the CA.
       httpAgent: new PlainAgent(agent),
       httpsAgent: new HttpsAgent(agent),
     },
@@ -137,7 +137,7 @@ function explicitCredentials({
   });
 }
 
-/** Over TLS the CRC32 of each part is enough. Signing a SHA-256 takes a third of the upload's time. */
+/** Over TLS, the CRC32 of each part is enough. Signing a SHA-256 takes a third of the upload time. */
 function sendUnsignedOverTls(client: S3Client, service: Service): void {
   client.middlewareStack.add(
     (next) => (args) => {
@@ -166,6 +166,6 @@ function filesOf({ caFile, accessKeyId }: S3StoreConfig): string[] {
 
 function stampOf(path: string): string {
   const stat = statSync(path, { throwIfNoEntry: false });
-  // A file may be missing for a moment while it is replaced.
+  // A file may be missing briefly while it is being replaced.
   return stat === undefined ? 'gone' : `${stat.ino}.${stat.size}.${stat.mtimeMs}`;
 }

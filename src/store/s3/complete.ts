@@ -1,6 +1,6 @@
 /**
- * Completes a multipart upload, which makes the object visible. S3 may do this although the answer is
- * lost, or answer 200 with an error inside.
+ * Completes a multipart upload, which makes the object visible. S3 may complete the upload even though the response is
+ * lost, or return 200 with an error in the body.
  */
 import { CompleteMultipartUploadCommand, type CompletedPart } from '@aws-sdk/client-s3';
 import { createObject } from '../create.ts';
@@ -13,10 +13,10 @@ export interface Upload {
   readonly parts: CompletedPart[];
 }
 
-/** Factor for the deadline: S3 may need minutes for thousands of parts. */
+/** Completion gets a longer timeout, because S3 may need minutes for thousands of parts. */
 const PATIENCE = 3;
 
-/** @throws WardenError `object-exists` when another writer was faster */
+/** @throws WardenError `object-exists` if another writer created the object first */
 export async function completeUpload(bucket: Bucket, { key, id, parts }: Upload, sent: SentObject, signal: AbortSignal): Promise<void> {
   const input = { ...bucket.toUse(key), UploadId: id, MultipartUpload: { Parts: parts } };
   const call = (isDone: (signal: AbortSignal, isSafe: boolean) => Promise<boolean>): Promise<void> =>

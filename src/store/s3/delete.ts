@@ -12,8 +12,8 @@ import type { Locks } from './locks.ts';
 const LOCKED = /\b(?:WORM|lock(?:ed)?|retention|legal hold)\b/i;
 
 /**
- * Keeps a locked object. In a bucket with versions a delete would succeed: it would hide the backup
- * behind a delete marker, and free no space.
+ * Deletes an object unless it is locked. In a versioned bucket, deleting a locked object would succeed: it would hide
+ * the backup behind a delete marker and free no space.
  */
 export async function deleteObject(bucket: Bucket, locks: Locks, key: string, options: CallOptions): Promise<DeleteResult> {
   const head = await headObject(bucket, key, options);
@@ -29,15 +29,14 @@ export async function deleteObject(bucket: Bucket, locks: Locks, key: string, op
     if (!(error instanceof CallFault)) throw error;
     const { fault, code, message } = error.diagnosis;
     if (fault === 'missing') return { outcome: 'absent' };
-    // AWS and VersityGW answer AccessDenied, MinIO InvalidRequest: "Object is WORM protected and cannot
-    // be overwritten".
+    // AWS and VersityGW return AccessDenied. MinIO returns InvalidRequest: "Object is WORM protected and cannot be overwritten".
     if (code === 'AccessDenied' || LOCKED.test(message))
-      return { outcome: 'kept', until: lock?.until, reason: `the store refuses: ${message}` };
+      return { outcome: 'kept', until: lock?.until, reason: `the store rejects the deletion: ${message}` };
     throw bucket.errorOf(error.diagnosis, `DELETE of ${key}`, 1, error.cause);
   }
 }
 
-/** Cleans up after a failure, whose error is more important than one of this call. */
+/** Cleans up after a failure. Errors are ignored, because the original error is more important. */
 export async function deleteQuietly(bucket: Bucket, key: string): Promise<void> {
   await remove(bucket, key, AbortSignal.timeout(bucket.tuning.abandonMs)).catch(() => {});
 }

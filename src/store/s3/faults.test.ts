@@ -18,7 +18,7 @@ const config = { bucket: 'b', encryption: 'none' } as S3StoreConfig;
 const told = (error: Error, what = 'x'): WardenError =>
   faultError(diagnose(error), what, 6, error, (diagnosis, text) => wordsFor(config, diagnosis, text));
 
-/** An error as the SDK throws it. */
+/** Builds an error as the SDK throws it. */
 function sdkError({ name = 'Error', code, status, message = 'text', headers = {} }: Answer): Error {
   return Object.assign(new Error(message), {
     name,
@@ -90,7 +90,7 @@ describe('the diagnosis of a failed call', () => {
     );
   });
 
-  test('repeated damage leads to a hint about the server', () => {
+  test('repeated checksum mismatches lead to a hint about the server', () => {
     const error = sdkError({ name: 'XAmzContentSHA256Mismatch', status: 400 });
     expect(told(error).hint).toContain('checksum: none');
     const other = sdkError({ name: 'SlowDown', status: 503 });
@@ -103,7 +103,7 @@ describe('the diagnosis of a failed call', () => {
   });
 });
 
-test('parts have 8 MiB up to 70 GiB, and are larger above', () => {
+test('parts are 8 MiB for files up to 70 GiB, and larger above that', () => {
   const MiB = 1 << 20;
   expect(partSizeFor(0, TUNING)).toBe(8 * MiB);
   expect(partSizeFor(70 * 1024 * MiB, TUNING)).toBe(8 * MiB);

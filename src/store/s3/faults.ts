@@ -2,7 +2,7 @@
 import { asError } from '../../errors.ts';
 import { diagnosisOf, generalFault, type Answer, type Diagnosis, type Fault } from '../faults.ts';
 
-/** Codes that say more than the status. See "Error responses" in the S3 API Reference. */
+/** Error codes that are more specific than the HTTP status. See "Error responses" in the S3 API Reference. */
 const BY_CODE: Readonly<Record<string, Fault>> = {
   ExpiredToken: 'login',
   ExpiredTokenException: 'login',
@@ -26,7 +26,7 @@ const BY_CODE: Readonly<Record<string, Fault>> = {
   RequestInTheFuture: 'clock',
   InvalidObjectState: 'frozen',
   NotImplemented: 'unsupported',
-  // The body was damaged on the way. The next attempt sends it again.
+  // The body was corrupted in transit. The retry sends it again.
   BadDigest: 'transient',
   InvalidDigest: 'transient',
   XAmzContentChecksumMismatch: 'transient',

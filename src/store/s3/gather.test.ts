@@ -11,7 +11,7 @@ function bytes(length: number): Buffer {
   return whole;
 }
 
-/** A body that arrives in pieces of this length. */
+/** A body that arrives in chunks of this length. */
 function bodyOf(whole: Buffer, piece: number, whenOver: (body: PassThrough) => void = (body) => body.end()): PassThrough {
   const body = new PassThrough({ highWaterMark: 64 * MIB });
   for (let at = 0; at < whole.length; at += piece) body.write(Buffer.from(Uint8Array.prototype.slice.call(whole, at, at + piece)));
@@ -27,7 +27,7 @@ async function blocksOf(body: PassThrough, expected: number): Promise<Buffer[]> 
   return blocks;
 }
 
-describe('a body in small pieces', () => {
+describe('a body in small chunks', () => {
   test.each([1000, 4096, 16_384, 65_536, 200_000])('of %i bytes becomes blocks of 1 MiB', async (piece) => {
     const whole = bytes(2 * MIB + 12_345);
     const blocks = await blocksOf(bodyOf(whole, piece), whole.length);
@@ -35,7 +35,7 @@ describe('a body in small pieces', () => {
     expect(Buffer.concat(blocks).equals(whole)).toBe(true);
   });
 
-  test('makes blocks with memory of their own, and no larger than needed', async () => {
+  test('produces blocks that own their memory and are no larger than needed', async () => {
     const [small] = await blocksOf(bodyOf(bytes(1700), 900), 1700);
     expect(small!.buffer.byteLength).toBe(1700);
     const blocks = await blocksOf(bodyOf(bytes(MIB + 5), 4096), MIB + 5);
@@ -50,7 +50,7 @@ describe('a body in small pieces', () => {
   });
 });
 
-test('large pieces become blocks themselves', async () => {
+test('large chunks are used as blocks directly', async () => {
   const whole = bytes(5000 + 300_000 + 6000);
   const body = new PassThrough({ highWaterMark: MIB });
   const large = whole.subarray(5000, 305_000);
@@ -85,7 +85,7 @@ test('a body without a reader pauses after two blocks', async () => {
   expect(taken).toBe(whole.length);
 });
 
-test('an error comes after all received blocks, and again', async () => {
+test('an error is thrown after all received blocks, and on every later call', async () => {
   const whole = bytes(MIB + 3);
   const body = bodyOf(whole, 16_384, () => undefined);
   const gathered = gather(body, 4 * MIB);

@@ -1,13 +1,13 @@
 /**
- * Collects the body of an answer into blocks of 1 MiB. Over TLS it arrives in pieces of 4 to 16 KiB,
- * and each piece costs time in every later step: 2 CPU seconds for 400 MiB in pieces of 4 KiB.
+ * Collects a response body into blocks of 1 MiB. Over TLS it arrives in chunks of 4 to 16 KiB, and each chunk costs
+ * time in every later stage: 2 CPU seconds for 400 MiB in 4 KiB chunks.
  */
 import { finished, type Readable } from 'node:stream';
 import { release } from '../release.ts';
 
 const BLOCK = 1 << 20;
 
-/** Larger pieces become blocks themselves, without a copy. */
+/** Larger chunks are used as blocks directly, without a copy. */
 const LARGE = 1 << 18;
 
 /** Number of full blocks that may wait for the reader. */
@@ -20,7 +20,7 @@ export interface Gathered {
   next(): Promise<Buffer | undefined>;
 }
 
-/** @param expected length of the body; a longer body is returned too */
+/** @param expected the length of the body. A longer body is still returned in full. */
 export function gather(body: Readable, expected: number): Gathered {
   const ready: Buffer[] = [];
   let block: Buffer | undefined;
@@ -44,7 +44,7 @@ export function gather(body: Readable, expected: number): Gathered {
       received += copied;
       if (filled === block.length) handOver();
     }
-    release(piece); // thousands of pieces would use a hundred MiB until the next garbage collection
+    release(piece); // thousands of chunks would hold 100 MiB until the next garbage collection
   }
 
   body.on('data', (piece: Buffer) => {
@@ -56,7 +56,7 @@ export function gather(body: Readable, expected: number): Gathered {
     if (ready.length >= AHEAD) body.pause();
     if (ready.length > 0) wake?.();
   });
-  // Also handles an error after the last `next`, which would otherwise end the process.
+  // This also handles an error after the last `next`, which would otherwise crash the process.
   finished(body, { writable: false }, (error) => {
     handOver();
     end = { error };

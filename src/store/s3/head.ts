@@ -1,4 +1,4 @@
-/** Asks the bucket about an object, and compares the answer with what was sent. */
+/** Fetches the metadata of an object, and compares it with what was sent. */
 import { crc32 } from 'node:zlib';
 import { HeadObjectCommand } from '@aws-sdk/client-s3';
 import { WardenError } from '../../errors.ts';
@@ -9,9 +9,9 @@ import type { Bucket } from './bucket.ts';
 import { CallFault } from '../calls.ts';
 
 export interface Head extends ObjectInfo {
-  /** Of the whole object. */
+  /** The CRC32 of the entire object. */
   readonly crc32: string | undefined;
-  /** For an object in parts: the CRC32 of the CRC32s of its parts. */
+  /** For a multipart object, the CRC32 of the CRC32s of its parts. */
   readonly composite: string | undefined;
   readonly lock: { readonly until: Date | undefined; readonly reason: string } | undefined;
 }
@@ -20,7 +20,7 @@ export interface SentObject {
   readonly key: string;
   readonly size: number;
   readonly crc32: string;
-  /** As {@link Head.composite}. Undefined for an object without parts, or without CRC32. */
+  /** Like {@link Head.composite}. Undefined for a single-part object, or one without a CRC32. */
   readonly composite?: string | undefined;
 }
 
@@ -54,21 +54,21 @@ export async function headObject(bucket: Bucket, key: string, { signal }: CallOp
   }
 }
 
-/** For {@link createObject}. */
+/** Implements `find` for {@link createObject}. */
 export async function findObject(bucket: Bucket, sent: SentObject, options: CallOptions): Promise<'ours' | 'other' | undefined> {
   const head = await headObject(bucket, sent.key, options);
   return head === undefined ? undefined : storedAs(sent, head) === undefined ? 'other' : 'ours';
 }
 
-/** Saves needless work, and is the only protection on servers without If-None-Match. */
+/** Avoids unnecessary work, and is the only protection on servers without If-None-Match. */
 export async function refuseExisting(bucket: Bucket, key: string, options: CallOptions): Promise<void> {
   if ((await headObject(bucket, key, options)) !== undefined) throw exists(bucket.location, key);
 }
 
-/** Some services do not find a new object for a moment. This takes 16 s. */
+/** Some services are eventually consistent for new objects. These retries take 16 s in total. */
 const MOST_LOOKS = 6;
 
-/** @throws WardenError `verification-failed` when the store has another object than was sent, or none */
+/** @throws WardenError `verification-failed` if the store has a different object than was sent, or none */
 export async function confirmObject(bucket: Bucket, sent: SentObject, options: CallOptions): Promise<StoredObject> {
   let head = await headObject(bucket, sent.key, options);
   for (let looks = 0; head === undefined && looks < Math.min(bucket.retries, MOST_LOOKS); looks++) {
@@ -85,7 +85,7 @@ export async function confirmObject(bucket: Bucket, sent: SentObject, options: C
   );
 }
 
-/** Undefined when the store has another object, or none. */
+/** Returns undefined if the store has a different object, or none. */
 export function storedAs({ key, size, crc32, composite }: SentObject, head: Head | undefined): StoredObject | undefined {
   if (head === undefined || head.size !== size) return undefined;
   const found = head.crc32 ?? (composite === undefined ? undefined : head.composite);
@@ -94,12 +94,12 @@ export function storedAs({ key, size, crc32, composite }: SentObject, head: Head
   return { key, size, crc32, confirmed: found === undefined ? 'size' : 'checksum' };
 }
 
-/** @param parts base64, as S3 returns them */
+/** @param parts the part checksums in base64, as S3 returns them */
 export function compositeOf(parts: readonly string[]): string {
   return bytesOf(crc32(Buffer.concat(parts.map((part) => Buffer.from(part, 'base64'))))).toString('hex');
 }
 
-/** S3's form of a CRC32. */
+/** Encodes a CRC32 in the S3 format. */
 export function toBase64(crc: number): string {
   return bytesOf(crc).toString('base64');
 }

@@ -5,12 +5,14 @@ import { WRONG_STYLE } from './service.ts';
 
 const KMS = 'for `encryption: sse-kms` this user also needs kms:GenerateDataKey and kms:Decrypt for the key';
 const SSE_C =
-  'Amazon blocks SSE-C in buckets created since April 2026: allow it in the encryption settings of the bucket, or choose another `encryption`';
+  'AWS blocks SSE-C in buckets created since April 2026: allow it in the encryption settings of the bucket, or choose another `encryption`';
 
-const RIGHTS = 'the store needs s3:ListBucket, GetObject, PutObject, DeleteObject, AbortMultipartUpload and ListBucketMultipartUploads';
+const RIGHTS =
+  'the store needs the permissions s3:ListBucket, GetObject, PutObject, DeleteObject, AbortMultipartUpload and ListBucketMultipartUploads';
 const LOGIN =
   'the access key is unknown, has expired, or does not belong to the secret key: correct `accessKeyId` and `secretAccessKey` of this store, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY';
-const OLD_SERVER = 'set `checksum: none` for an older S3 server; then Content-MD5 protects the transfer, and size and SHA-256 the backup';
+const OLD_SERVER =
+  'set `checksum: none` for an older S3 server; Content-MD5 then protects the transfer, and the size and SHA-256 protect the backup';
 const DIGESTS: ReadonlySet<string> = new Set(['BadDigest', 'InvalidDigest', 'XAmzContentChecksumMismatch', 'XAmzContentSHA256Mismatch']);
 
 export function wordsFor(config: S3StoreConfig, diagnosis: Diagnosis, answer: string): Words {
@@ -21,23 +23,23 @@ export function wordsFor(config: S3StoreConfig, diagnosis: Diagnosis, answer: st
 function generalWords({ fault, code, region }: Diagnosis, answer: string): Words {
   switch (fault) {
     case 'transient':
-      // Damaged every time: the server probably checks other bytes than it received.
+      // A mismatch on every attempt probably means that the server hashes different bytes than it received.
       return { hint: DIGESTS.has(code) ? OLD_SERVER : undefined };
     case 'no-container':
-      return { sentence: 'failed: there is no such bucket', hint: 'create the bucket, or correct its name, endpoint or region' };
+      return { sentence: 'failed: the bucket does not exist', hint: 'create the bucket, or correct its name, endpoint or region' };
     case 'region':
       return {
-        sentence: `failed: the bucket is in another region${region === undefined ? '' : `, ${region}`}`,
+        sentence: `failed: the bucket is in a different region${region === undefined ? '' : `, ${region}`}`,
         hint: `set the region of this store${region === undefined ? '' : ` to ${region}`}`,
       };
     case 'login':
-      return { sentence: `is not allowed: ${answer}`, hint: LOGIN };
+      return { sentence: `was denied: ${answer}`, hint: LOGIN };
     case 'denied':
-      return { sentence: `is not allowed: ${answer}`, hint: RIGHTS };
+      return { sentence: `was denied: ${answer}`, hint: RIGHTS };
     case 'frozen':
       return {
-        sentence: 'failed: the storage class of the object does not allow to read it now',
-        hint: 'restore the object, which may take hours, and try again: aws s3api restore-object --restore-request Days=7 --bucket BUCKET --key KEY',
+        sentence: 'failed: the object is in an archive storage class and cannot be read now',
+        hint: 'restore the object from the archive tier, which may take hours, and retry: aws s3api restore-object --restore-request Days=7 --bucket BUCKET --key KEY',
       };
     case 'unsupported':
       return { sentence: `failed: the server does not support this request: ${answer}`, hint: OLD_SERVER };
@@ -60,9 +62,9 @@ export function hintFor(config: S3StoreConfig, { fault, code, status, message }:
     return `the server does not use TLS on this port: set the endpoint to http://${url.host}`;
   if (url?.protocol === 'http:') {
     if (/HTTPS (?:server|port)|HPE_INVALID_CONSTANT|Parse Error|plain HTTP request/i.test(answer))
-      return `the server needs TLS on this port: set the endpoint to https://${url.host}`;
+      return `the server requires TLS on this port: set the endpoint to https://${url.host}`;
     if (/^ECONNRESET |socket hang up/.test(answer))
-      return `the server closed the connection; if it needs TLS on this port, set the endpoint to https://${url.host}`;
+      return `the server closed the connection; if it requires TLS on this port, set the endpoint to https://${url.host}`;
   }
   if (url !== null) {
     const style = styleHint(url, config, { code, message });
@@ -73,7 +75,7 @@ export function hintFor(config: S3StoreConfig, { fault, code, status, message }:
   return undefined;
 }
 
-/** The service is tried in both ways. Here the second one has failed too. */
+/** Both addressing styles are tried. At this point the second has failed too. */
 function styleHint(
   { hostname }: URL,
   { bucket, pathStyle }: S3StoreConfig,
@@ -82,15 +84,15 @@ function styleHint(
   const ownHost = `${bucket}.${hostname}`;
   if (WRONG_STYLE.test(code) || WRONG_STYLE.test(message))
     return isIP(hostname.replace(/^\[|\]$/g, '')) === 0
-      ? `the service needs the bucket in the host name: set \`pathStyle: false\` (--s3-path-style false), so that ${ownHost} is called`
-      : `the service needs the bucket in the host name, which an IP address cannot have: set \`endpoint\` to the name of the service, and \`pathStyle: false\` (--s3-path-style false)`;
+      ? `the service requires the bucket in the host name: set \`pathStyle: false\` (--s3-path-style false), so that requests go to ${ownHost}`
+      : `the service requires the bucket in the host name, which is not possible with an IP address: set \`endpoint\` to the DNS name of the service, and \`pathStyle: false\` (--s3-path-style false)`;
   if (!message.includes(ownHost)) return undefined;
   return pathStyle
-    ? `the service refuses a bucket in the path, so ${ownHost} is called: make this name work, or set \`endpoint\` to an address whose subdomains are the buckets`
-    : `\`pathStyle: false\` puts the bucket into the host name: if the service has no such names, set \`pathStyle: true\` (--s3-path-style true)`;
+    ? `the service rejects path-style requests, so requests go to ${ownHost}: make this host name work, or set \`endpoint\` to an address whose subdomains are the buckets`
+    : `\`pathStyle: false\` puts the bucket into the host name: if the service does not support such host names, set \`pathStyle: true\` (--s3-path-style true)`;
 }
 
-/** Web consoles show the address of the bucket instead of the service, and users copy it. */
+/** Web consoles show the URL of the bucket instead of the service endpoint, and users copy it. */
 function misplacedBucket(url: URL, bucket: string, fault: Diagnosis['fault'], status: number | undefined): string | undefined {
   if (!['missing', 'no-container', 'login', 'denied', 'tls'].includes(fault) && status !== 400 && status !== 405) return undefined;
   const inPath = url.pathname.replace(/^\/|\/$/g, '') === bucket;

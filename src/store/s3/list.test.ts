@@ -8,12 +8,12 @@ const SERVICE: Service = { conditional: true, checksum: 'crc32', unsigned: true,
 
 interface Page {
   readonly keys: readonly string[];
-  /** Undefined = the last page. */
+  /** Undefined on the last page. */
   readonly next?: string | undefined;
   readonly cut?: boolean;
 }
 
-/** A bucket that answers with these pages, and adds the token of each request to `tokens`. */
+/** A bucket that responds with these pages, and appends the token of each request to `tokens`. */
 function serving(pages: readonly Page[], tokens: (string | undefined)[] = []): Bucket {
   let served = 0;
   const call: Bucket['call'] = (_what, attempt) => {
@@ -45,7 +45,7 @@ describe('a listing', () => {
     expect(tokens).toEqual([undefined, '1', '2']);
   });
 
-  test('skips empty pages, but not without an end', async () => {
+  test('skips empty pages, but not indefinitely', async () => {
     const pages = Array.from({ length: 900 }, (_, page) => ({ keys: [], next: String(page) }));
     expect(await list(serving([...pages, { keys: ['p/c'] }]))).toEqual(['c']);
     let token = 0;
@@ -57,29 +57,29 @@ describe('a listing', () => {
     };
     await expect(list(serving([endless]))).rejects.toMatchObject({
       code: 'store-misbehaves',
-      message: expect.stringContaining('without an end'),
+      message: expect.stringContaining('does not terminate'),
     });
   });
 
-  test('requests a repeated page again with the same token', async () => {
+  test('retries a repeated page with the same token', async () => {
     const tokens: (string | undefined)[] = [];
     const first = { keys: ['p/a', 'p/b'], next: '1' };
     expect(await list(serving([first, first, first, { keys: ['p/c'] }], tokens))).toEqual(['a', 'b', 'c']);
     expect(tokens).toEqual([undefined, '1', '1', '1']);
   });
 
-  test('gives up on a store that always repeats itself', async () => {
+  test('gives up on a store that keeps returning the same page', async () => {
     await expect(list(serving([{ keys: ['p/a'], next: '1' }]))).rejects.toMatchObject({ code: 'store-misbehaves' });
     await expect(list(serving([{ keys: [], next: '1' }]))).rejects.toMatchObject({ code: 'store-misbehaves' });
   });
 
-  test('refuses pages in the wrong order, because an object may be missing', async () => {
+  test('rejects pages in the wrong order, because an object may be missing', async () => {
     await expect(list(serving([{ keys: ['p/c', 'p/d'], next: '1' }, { keys: ['p/a', 'p/e'] }]))).rejects.toMatchObject({
       code: 'store-misbehaves',
     });
   });
 
-  test('refuses an incomplete page without a token', async () => {
+  test('rejects a truncated page without a token', async () => {
     await expect(list(serving([{ keys: ['p/a'], cut: true }]))).rejects.toMatchObject({ code: 'store-misbehaves' });
   });
 
@@ -87,7 +87,7 @@ describe('a listing', () => {
     expect(await list(serving([{ keys: ['p/b', 'p/a', 'p/b', 'p/\u{1f98a}', 'p/ﾮ'] }]))).toEqual(['a', 'b', 'ﾮ', '\u{1f98a}']);
   });
 
-  test('skips folder markers and keys outside the prefix', async () => {
+  test('skips directory markers and keys outside the prefix', async () => {
     expect(await list(serving([{ keys: ['p/', 'p/x/', 'p/x/y', 'q/z', 'pp'] }]))).toEqual(['x/y']);
   });
 

@@ -1,15 +1,15 @@
-/** Repeated or unsorted pages would show backups twice, or hide some. So this checks their order. */
+/** Lists objects and checks the order of the pages, because repeated or unsorted pages would show backups twice or hide some. */
 import { ListObjectsV2Command, type ListObjectsV2CommandOutput } from '@aws-sdk/client-s3';
 import { WardenError } from '../../errors.ts';
 import { compareKeys, validPrefix } from '../keys.ts';
 import type { CallOptions, ObjectInfo } from '../types.ts';
 import type { Bucket } from './bucket.ts';
 
-/** Amazon sends some empty pages where many versions were deleted, a broken server endless ones. */
+/** AWS returns some empty pages where many versions were deleted, but a broken server returns them forever. */
 const MAX_EMPTY_PAGES = 1_000;
 const MAX_REPEATS = 3;
 
-/** Sorts each page, and requests a page again that repeats earlier objects. */
+/** Sorts each page, and retries a page that repeats earlier objects. */
 export async function* listObjects(
   bucket: Bucket,
   prefix: string,
@@ -36,20 +36,20 @@ export async function* listObjects(
     const hasSameToken = !isLast && token !== undefined && page.NextContinuationToken === token;
     if (fresh.length < objects.length || hasSameToken) {
       if (++repeats > MAX_REPEATS)
-        throw misbehaves(`repeats itself: a page has objects up to ${JSON.stringify(last)}, which were listed already`);
+        throw misbehaves(`returned duplicates: a page has objects up to ${JSON.stringify(last)}, which were already listed`);
       continue;
     }
     for (const { info } of fresh) yield info;
     if (isLast) return;
     last = fresh.at(-1)?.full ?? last;
     emptyPages = fresh.length === 0 ? emptyPages + 1 : 0;
-    if (emptyPages > MAX_EMPTY_PAGES) throw misbehaves(`continues without an end: ${MAX_EMPTY_PAGES} pages in a row were empty`);
+    if (emptyPages > MAX_EMPTY_PAGES) throw misbehaves(`does not terminate: ${MAX_EMPTY_PAGES} consecutive pages were empty`);
     token = page.NextContinuationToken;
-    if (token === undefined) throw misbehaves('is incomplete, but has no token for the next page');
+    if (token === undefined) throw misbehaves('is truncated, but has no continuation token');
   }
 }
 
-/** Leaves out objects that some tools create to mark a folder. */
+/** Omits the objects that some tools create as directory markers. */
 function sorted(page: ListObjectsV2CommandOutput, bucket: Bucket, fullPrefix: string): { full: string; info: ObjectInfo }[] {
   const objects = new Map<string, ObjectInfo>();
   for (const { Key: full = '', Size: size = 0, LastModified: modified = new Date(0) } of page.Contents ?? []) {

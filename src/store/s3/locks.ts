@@ -1,6 +1,6 @@
 /**
- * Finds out once what a delete means in this bucket. With Object Lock, users need two more rights to
- * see locks in HEAD. Without them, a delete could hide a locked backup behind a delete marker.
+ * Checks once what effect a deletion has in this bucket. With Object Lock, users need two more permissions to see locks
+ * in a HEAD response. Without them, a deletion could hide a locked backup behind a delete marker.
  */
 import {
   GetBucketLifecycleConfigurationCommand,
@@ -15,14 +15,14 @@ import { CallFault } from '../calls.ts';
 import type { Attempt } from './calls.ts';
 
 export interface Locks {
-  /** Why an object may be locked although HEAD shows no lock. Undefined: it is not locked. */
+  /** Returns why an object may be locked although HEAD shows no lock, or undefined if it is not locked. */
   hidden(key: string, signal: AbortSignal): Promise<string | undefined>;
   readonly remarks: readonly Remark[];
 }
 
 const RIGHTS = 's3:GetObjectRetention and s3:GetObjectLegalHold';
 
-/** For `aws s3api put-bucket-lifecycle-configuration --lifecycle-configuration`. */
+/** Returns the rule for `aws s3api put-bucket-lifecycle-configuration --lifecycle-configuration`. */
 function lifecycleRule(prefix: string): string {
   const rule = {
     ID: 'etcd-warden-old-versions',
@@ -35,7 +35,7 @@ function lifecycleRule(prefix: string): string {
   return JSON.stringify({ Rules: [rule] });
 }
 
-/** `unknown`: the service does not know the question, or has no answer. */
+/** `unknown` means that the service does not support the request or has no such configuration. */
 type Answer<T> = T | 'denied' | 'unknown';
 
 export function openLocks(bucket: Bucket): Locks {
@@ -58,7 +58,7 @@ export function openLocks(bucket: Bucket): Locks {
       if (!(error instanceof CallFault)) throw error;
       const { fault, status = 0 } = error.diagnosis;
       if (fault === 'denied') return 'denied';
-      // A success with an invalid answer comes from a server that does not know the request.
+      // A success status with an invalid body comes from a server that does not support the request.
       if (fault !== 'transient' || (status >= 200 && status < 300)) return 'unknown';
     }
     return bucket.call(what, attempt, { signal });
@@ -70,7 +70,7 @@ export function openLocks(bucket: Bucket): Locks {
     if (lock === 'denied') {
       remark(
         'object-lock-unknown',
-        `etcd-warden may not read whether the bucket has Object Lock, so a delete may hide locked backups: allow s3:GetBucketObjectLockConfiguration, ${RIGHTS}`,
+        `etcd-warden has no permission to check whether the bucket has Object Lock, so a deletion may hide locked backups: allow s3:GetBucketObjectLockConfiguration, ${RIGHTS}`,
       );
     }
     const versions = await ask('versioning', (send) => send(new GetBucketVersioningCommand({ Bucket })), signal);
@@ -95,7 +95,7 @@ export function openLocks(bucket: Bucket): Locks {
       const retention = await ask('retention', (send) => send(new GetObjectRetentionCommand(input)), signal);
       const hold = await ask('a legal hold', (send) => send(new GetObjectLegalHoldCommand(input)), signal);
       if (retention === 'denied' || hold === 'denied')
-        return `the bucket has Object Lock, but etcd-warden may not read whether this object is locked: allow ${RIGHTS}`;
+        return `the bucket has Object Lock, but etcd-warden has no permission to check whether this object is locked: allow ${RIGHTS}`;
       headShowsLocks = true;
       return undefined;
     },

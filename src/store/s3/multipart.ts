@@ -31,7 +31,7 @@ export async function uploadFile(bucket: Bucket, key: string, source: GrowingFil
         crashPoint('after-complete');
         return await confirmOrRemove(bucket, sent, options);
       } catch (error) {
-        // The owner pays for parts of unfinished uploads. This runs also after an abort of `signal`.
+        // The parts of unfinished uploads are billed, so this runs even after `signal` has aborted.
         await abandonUploads(bucket, key, undefined);
         throw error;
       }
@@ -48,7 +48,7 @@ async function create(bucket: Bucket, key: string, isData: boolean, signal: Abor
       `multipart upload of ${key}`,
       (send, { checksum }) => {
         attempts++;
-        // Without a type, S3 makes a composite checksum. Few services support one of the whole object.
+        // Without a checksum type, S3 computes a composite checksum. Few services support a full-object checksum.
         return send(new CreateMultipartUploadCommand({ ...input, ...(checksum === 'crc32' ? { ChecksumAlgorithm: 'CRC32' } : {}) }));
       },
       { signal, uses: { checksum: true } },
@@ -58,7 +58,7 @@ async function create(bucket: Bucket, key: string, isData: boolean, signal: Abor
     // A failed attempt may have started an upload too.
     if (attempts > 1 || id === undefined) await abandonUploads(bucket, key, id);
   }
-  if (id === undefined) throw new WardenError('store-misbehaves', `${bucket.location}: the multipart upload of ${key} has no id`);
+  if (id === undefined) throw new WardenError('store-misbehaves', `${bucket.location}: the multipart upload of ${key} has no upload ID`);
   return { key, id, parts: [] };
 }
 
@@ -78,6 +78,6 @@ async function sendPart(bucket: Bucket, { key, id }: Upload, number: number, byt
     },
   );
   if (ETag === undefined)
-    throw new WardenError('store-misbehaves', `${bucket.location}: the answer to part ${number} of ${key} has no ETag`);
+    throw new WardenError('store-misbehaves', `${bucket.location}: the response to part ${number} of ${key} has no ETag`);
   return { PartNumber: number, ETag, ...(checksum !== undefined && 'ChecksumCRC32' in checksum ? checksum : {}) };
 }

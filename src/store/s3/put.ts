@@ -11,8 +11,8 @@ import { confirmObject, findObject, toBase64, type SentObject } from './head.ts'
 import type { Service } from './service.ts';
 
 /**
- * Writes a small object if the key is free. The body is a Buffer, because the SDK sends a stream in
- * chunks with trailers, and some servers store those as part of the object.
+ * Writes a small object, unless the key already exists. The body is a Buffer, because the SDK sends a stream in chunks
+ * with trailers, and some servers store those as part of the object.
  */
 export async function putObject(bucket: Bucket, key: string, body: Buffer, isData: boolean, options: CallOptions): Promise<StoredObject> {
   const { location } = bucket;
@@ -42,7 +42,10 @@ export async function putObject(bucket: Bucket, key: string, body: Buffer, isDat
   return confirmOrRemove(bucket, sent, options);
 }
 
-/** Deletes a new object with wrong content, which would make the next attempt fail. One that is not found may still appear. */
+/**
+ * Deletes a new object with the wrong content, which would make a retry fail. An object that is not found is left
+ * alone, because it may still appear.
+ */
 export async function confirmOrRemove(bucket: Bucket, sent: SentObject, options: CallOptions): Promise<StoredObject> {
   try {
     return await confirmObject(bucket, sent, options);
@@ -55,7 +58,7 @@ export async function confirmOrRemove(bucket: Bucket, sent: SentObject, options:
 
 export type BodyChecksum = { readonly ChecksumCRC32: string } | { readonly ContentMD5: string };
 
-/** For the check by the service. Buckets with default retention refuse a body without a checksum. */
+/** The service uses this checksum to verify the body. Buckets with default retention reject a body without a checksum. */
 export function checksumOf(body: Buffer, { checksum }: Service): BodyChecksum {
   return checksum === 'crc32' ? { ChecksumCRC32: toBase64(crc32(body)) } : { ContentMD5: createHash('md5').update(body).digest('base64') };
 }

@@ -1,4 +1,4 @@
-/** Reads objects in order, and continues after a broken connection. */
+/** Reads objects sequentially, and resumes after a broken connection. */
 import type { Readable } from 'node:stream';
 import { GetObjectCommand, type GetObjectCommandOutput } from '@aws-sdk/client-s3';
 import { asError, WardenError } from '../../errors.ts';
@@ -9,16 +9,16 @@ import { CallFault, timeoutError } from '../calls.ts';
 import { diagnose } from './faults.ts';
 import { gather, type Gathered } from './gather.ts';
 
-/** After this many bytes earlier failures do not count, so that a long read succeeds on a bad line. */
+/** The failure count is reset after this many bytes, so that a long read succeeds on an unreliable link. */
 const FORGIVEN_AFTER = 1 << 20;
 
 interface Reading {
   readonly key: string;
   /** Next byte to read. */
   at: number;
-  /** First byte after the wanted ones. Without a range, undefined until the first answer. */
+  /** The exclusive end of the requested bytes. Without a range, it is undefined until the first response. */
   end: number | undefined;
-  /** From the first answer: all bytes must come from the same object. */
+  /** The ETag of the first response. All bytes must come from the same object. */
   etag: string | undefined;
 }
 
@@ -32,7 +32,7 @@ export async function* readObject(bucket: Bucket, key: string, options: ReadOpti
   const { range, maxLength = Infinity } = options;
   const start = range?.offset ?? 0;
   const reading: Reading = { key, at: start, end: range === undefined ? undefined : start + range.length, etag: undefined };
-  bucket.object(key); // refuses an invalid key also for an empty range
+  bucket.object(key); // rejects an invalid key even for an empty range
   for (let failures = 0, from = start; reading.end === undefined || reading.at < reading.end;) {
     const attempt = new AbortController();
     const signal = AbortSignal.any([options.signal, attempt.signal]);
@@ -57,7 +57,7 @@ export async function* readObject(bucket: Bucket, key: string, options: ReadOpti
   }
 }
 
-/** Requests the missing bytes, and checks that the answer contains them. */
+/** Requests the missing bytes, and checks that the response contains them. */
 async function request(bucket: Bucket, reading: Reading, signal: AbortSignal): Promise<GetObjectCommandOutput> {
   const { location } = bucket;
   const { key, at, end, etag } = reading;
@@ -69,7 +69,7 @@ async function request(bucket: Bucket, reading: Reading, signal: AbortSignal): P
   };
   let response: GetObjectCommandOutput;
   try {
-    // The deadline of the call must not end the body, which comes later.
+    // The deadline of the call must not abort the body, which arrives later.
     response = await bucket.call(`GET of ${key}`, (send) => send(new GetObjectCommand(input), signal), {
       signal,
       expects: ['missing', 'range', 'changed'],
@@ -79,12 +79,12 @@ async function request(bucket: Bucket, reading: Reading, signal: AbortSignal): P
     const { diagnosis, cause } = error;
     if (diagnosis.fault === 'missing') throw missing(location, key, cause);
     if (diagnosis.fault === 'range') throw tooShort(location, key, at, end ?? at);
-    throw new WardenError('verification-failed', `${location}: ${key} was replaced while it was read`, { cause });
+    throw new WardenError('verification-failed', `${location}: ${key} was replaced while it was being read`, { cause });
   }
   reading.etag ??= response.ETag;
   if (isWhole) {
     if (response.ContentLength === undefined)
-      throw new WardenError('store-misbehaves', `${location}: the answer to GET of ${key} has no length`);
+      throw new WardenError('store-misbehaves', `${location}: the response to GET of ${key} has no length`);
     reading.end = response.ContentLength;
     return response;
   }
@@ -92,7 +92,7 @@ async function request(bucket: Bucket, reading: Reading, signal: AbortSignal): P
   if (Number(first) !== at) {
     throw new WardenError(
       'store-misbehaves',
-      `${location}: GET of ${key} from byte ${at} was answered with ${response.ContentRange ?? 'the whole object'}`,
+      `${location}: GET of ${key} from byte ${at} returned ${response.ContentRange ?? 'the entire object'}`,
     );
   }
   if (end !== undefined && Number(last) + 1 < end) throw tooShort(location, key, Number(last) + 1, end);
@@ -104,17 +104,17 @@ async function* body(bucket: Bucket, reading: Reading, response: GetObjectComman
   const next = watchProgress(bucket, attempt, gather(response.Body as Readable, end - reading.at));
   for (let block = await next(); block !== undefined; block = await next()) {
     if (block.length > end - reading.at)
-      throw new WardenError('store-misbehaves', `${bucket.location}: the answer to GET of ${reading.key} is longer than requested`);
+      throw new WardenError('store-misbehaves', `${bucket.location}: the response to GET of ${reading.key} is longer than requested`);
     reading.at += block.length;
     yield block;
   }
   if (reading.at < end)
-    throw Object.assign(new Error(`the answer ended ${end - reading.at} bytes early`), { code: 'ERR_STREAM_PREMATURE_CLOSE' });
+    throw Object.assign(new Error(`the response ended ${end - reading.at} bytes early`), { code: 'ERR_STREAM_PREMATURE_CLOSE' });
 }
 
 /**
- * The function returns the next block. It aborts the attempt when the rate is below `minRate` for a
- * whole request timeout. The caller's own time between two blocks does not count.
+ * Returns a function that yields the next block. It aborts the attempt if the rate stays below `minRate` for a full
+ * request timeout. The caller's own time between two blocks does not count.
  */
 function watchProgress(bucket: Bucket, attempt: AbortController, gathered: Gathered): () => Promise<Buffer | undefined> {
   const { requestTimeoutMs } = bucket;

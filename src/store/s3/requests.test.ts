@@ -1,4 +1,4 @@
-/** Checks requests with a server that accepts all of them. */
+/** Checks requests against a server that accepts all of them. */
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
@@ -25,7 +25,7 @@ interface Seen {
 }
 
 let seen: Seen[] = [];
-/** Replaces the usual answers if it returns true. */
+/** Overrides the default response if it returns true. */
 let special: ((request: IncomingMessage, response: ServerResponse) => boolean) | undefined;
 let url: string;
 let scratch: string;
@@ -137,7 +137,7 @@ describe('an upload on the wire', () => {
     }
   });
 
-  test('a new object that is not found for a moment counts, and is never deleted', async () => {
+  test('a new object that is briefly not found counts as stored, and is never deleted', async () => {
     let hidden = 2;
     special = ({ method }, response) => {
       if (method !== 'HEAD' || !done || hidden === 0) return false;
@@ -166,7 +166,7 @@ describe('an upload on the wire', () => {
     expect(header('x-amz-server-side-encryption-aws-kms-key-id')['Create']).toBe('arn:key');
   });
 
-  test('every request for an object has the SSE-C key', async () => {
+  test('every request for an object includes the SSE-C key', async () => {
     const key = randomBytes(32).toString('base64');
     await everything(open({ encryption: 'sse-c', customerKey: secret(key) }));
     const keys = header('x-amz-server-side-encryption-customer-key');
@@ -203,7 +203,7 @@ describe('a service that', () => {
     };
   };
 
-  test('refuses If-None-Match gets a HEAD before the next PUT', async () => {
+  test('rejects If-None-Match gets a HEAD before the next PUT', async () => {
     refusing(
       501,
       'NotImplemented',
@@ -216,7 +216,7 @@ describe('a service that', () => {
     expect(seen.map(({ call }) => call).slice(0, 3)).toEqual(['PutObject', 'Head', 'PutObject']);
   });
 
-  test('refuses CRC32 gets Content-MD5, as with `checksum: none`', async () => {
+  test('rejects CRC32 gets Content-MD5, as with `checksum: none`', async () => {
     refusing(400, 'InvalidArgument', 'unknown checksum header', ({ headers }) => headers['x-amz-checksum-algorithm'] !== undefined);
     await everything(open());
     const md5 = seen.filter(({ call }) => call === 'UploadPart').map(({ headers }) => headers['content-md5']);
@@ -228,7 +228,7 @@ describe('a service that', () => {
     expect(header('content-md5')['UploadPart']).toMatch(/==$/);
   });
 
-  test('loses all answers to a PUT may have the object, which is detected', async () => {
+  test('loses all responses to a PUT may have the object, which is detected', async () => {
     special = (request, response) => {
       if (callOf(request) !== 'PutObject') return false;
       done = true;
@@ -239,7 +239,7 @@ describe('a service that', () => {
     expect(seen.filter(({ call }) => call === 'PutObject')).toHaveLength(1);
   });
 
-  test('refuses a HEAD is asked for the reason with a LIST', async () => {
+  test('rejects a HEAD is queried for the reason with a LIST', async () => {
     let expired = true;
     special = (request, response) => {
       if (!expired) return false;
@@ -281,7 +281,7 @@ describe('reading with a limit', () => {
     expect(seen.map(({ call }) => call)).toEqual(['Get']);
     await expect(store.get('k', { signal, maxLength: body.length - 1 })).rejects.toMatchObject({
       code: 'refused',
-      message: expect.stringContaining(`has ${body.length} bytes, more than the ${body.length - 1}`),
+      message: expect.stringContaining(`has ${body.length} bytes, which exceeds the limit of ${body.length - 1}`),
     });
     expect(seen.map(({ call }) => call)).toEqual(['Get', 'Get']);
     expect(await store.get('k', { signal })).toHaveLength(body.length);
@@ -289,8 +289,8 @@ describe('reading with a limit', () => {
   });
 });
 
-describe('where the bucket is', () => {
-  test('a redirect to another region is followed and remembered', async () => {
+describe('the location of the bucket', () => {
+  test('a redirect to another region is followed and cached', async () => {
     special = ({ headers }, response) => {
       if (headers.authorization?.includes('/eu-west-1/') === true) return false;
       response.writeHead(301, { 'x-amz-bucket-region': 'eu-west-1' });
@@ -320,7 +320,7 @@ describe('where the bucket is', () => {
   test('the bucket is in the path or in the host name', async () => {
     await open().check(0, { signal });
     expect(seen[0]?.url).toMatch(/^\/bucket\/\?/);
-    // A proxy sees the name of the host without resolving it.
+    // A proxy sees the host name without resolving it.
     await open({ pathStyle: false, endpoint: 'http://s3.example.test', proxy: url }).check(0, { signal });
     expect(seen[1]?.headers.host).toBe('bucket.s3.example.test');
   });
@@ -343,7 +343,7 @@ describe('where the bucket is', () => {
   });
 });
 
-describe('a refused delete', () => {
+describe('a rejected deletion', () => {
   const denying = (status: number, code: string, message: string): void => {
     done = true;
     special = (request, response) => {
@@ -356,7 +356,7 @@ describe('a refused delete', () => {
   test.each([
     [403, 'AccessDenied', 'Access Denied because object protected by object lock.'],
     [400, 'InvalidRequest', 'Object is WORM protected and cannot be overwritten'],
-  ])('%i %s keeps the object without another attempt', async (status, code, message) => {
+  ])('%i %s keeps the object without a retry', async (status, code, message) => {
     denying(status, code, message);
     expect(await open({ retries: 3 }).delete('k', { signal })).toEqual({
       outcome: 'kept',
@@ -366,7 +366,7 @@ describe('a refused delete', () => {
     expect(seen.filter(({ call }) => call === 'Delete')).toHaveLength(1);
   });
 
-  test('without the rights to see locks, the object is kept', async () => {
+  test('without the permissions to see locks, the object is kept', async () => {
     done = true;
     let rights = false;
     special = ({ url = '' }, response) => {
@@ -401,7 +401,7 @@ test('an invalid prefix and a missing CA file are configuration errors', async (
   await expect(open({ caFile: '/nowhere/ca.pem' }).check(0, { signal })).rejects.toMatchObject({ code: 'config-invalid' });
 });
 
-test('an unreadable secret is an error without another attempt', async () => {
+test('an unreadable secret is an error without a retry', async () => {
   const gone = new WardenError('config-invalid', 'the file of the key is gone');
   const store = open({
     retries: 3,
@@ -416,7 +416,7 @@ test('an unreadable secret is an error without another attempt', async () => {
   expect(seen).toEqual([]);
 });
 
-test('an abort ends the pause between attempts', async () => {
+test('an abort interrupts the backoff between attempts', async () => {
   const stop = new AbortController();
   special = (_, response) => {
     response.writeHead(503).end('<Error><Code>SlowDown</Code><Message>later</Message></Error>');
@@ -426,7 +426,7 @@ test('an abort ends the pause between attempts', async () => {
   await expect(open({ retries: 9 }).check(0, { signal: stop.signal })).rejects.toThrow('stopped');
 });
 
-test('while a call is repeated, the store names the fault', async () => {
+test('while a call is being retried, the store reports the fault', async () => {
   const store = open({ retries: 1 });
   const troubles: unknown[] = [];
   special = (_, response) => {

@@ -19,7 +19,7 @@ function refusal(code: string, message = '', status = 400): Diagnosis {
   return diagnose(Object.assign(new Error(message), { name: code, $metadata: { httpStatusCode: status } }));
 }
 
-describe('what a service can do', () => {
+describe('the features of a service', () => {
   test.each([
     ['https://storage.googleapis.com', { conditional: false, pathStyle: true }],
     ['https://s3.us-west-004.backblazeb2.com', { conditional: false }],
@@ -27,11 +27,11 @@ describe('what a service can do', () => {
     ['https://cos.ap-beijing.myqcloud.com', { conditional: true, pathStyle: false }],
     ['https://fly.storage.tigris.dev', { unsigned: false }],
     ['https://notbackblazeb2.com', { conditional: true, unsigned: true, pathStyle: true }],
-  ])('%s is known by its address', (endpoint, traits) => {
+  ])('%s is recognized by its endpoint', (endpoint, traits) => {
     expect(serviceOf(config(), endpoint)).toMatchObject(traits);
   });
 
-  test('each refusal shows one missing feature', () => {
+  test('each rejection reveals one missing feature', () => {
     const service = serviceOf(config(), 'https://s3.example.org');
     const put = { conditional: true, checksum: true, body: true };
     expect(service.learn(refusal('AccessDenied', 'no', 403), put)).toBe(false);
@@ -65,7 +65,7 @@ describe('hints', () => {
       /endpoint to https:\/\/10\.0\.0\.9:9000/,
     ],
     [
-      'the bucket behind the address',
+      'the bucket in the endpoint path',
       { endpoint: 'https://s3.example.org/etcd' },
       refusal('NoSuchBucket', '', 404),
       /alone: https:\/\/s3\.example\.org$/,
@@ -80,28 +80,28 @@ describe('hints', () => {
       'a bucket in the path',
       { endpoint: 'https://10.0.0.9:9000' },
       refusal('SecondLevelDomainForbidden', 'Please use virtual hosted style to access.', 403),
-      /an IP address cannot have: set `endpoint` to the name of the service, and `pathStyle: false`/,
+      /not possible with an IP address: set `endpoint` to the DNS name of the service, and `pathStyle: false`/,
     ],
     [
-      'a bucket in the path, behind an address of its own',
+      'a bucket in the path, behind a custom domain',
       { endpoint: 'https://oss.example.org' },
       refusal('AccessDenied', 'must be addressed using OSS third level domain', 403),
-      /--s3-path-style false\), so that etcd\.oss\.example\.org is called/,
+      /--s3-path-style false\), so that requests go to etcd\.oss\.example\.org/,
     ],
     [
-      'a host name of the bucket that does not exist',
+      'a bucket host name that does not exist',
       {},
       refusal('ENOTFOUND', 'getaddrinfo ENOTFOUND etcd.s3.example.org'),
-      /refuses a bucket in the path, so etcd\.s3\.example\.org is called/,
+      /rejects path-style requests, so requests go to etcd\.s3\.example\.org/,
     ],
     [
-      'a host name of the bucket that the user chose',
+      'a bucket host name that the user chose',
       { pathStyle: false },
       refusal('ERR_TLS_CERT_ALTNAME_INVALID', 'Host: etcd.s3.example.org. is not in the cert'),
       /set `pathStyle: true`/,
     ],
-    ['a key that may not be used', { encryption: 'sse-kms' }, refusal('AccessDenied', '', 403), /kms:GenerateDataKey and kms:Decrypt/],
-    ['SSE-C on Amazon', { encryption: 'sse-c', endpoint: undefined }, refusal('AccessDenied', '', 403), /April 2026/],
+    ['a KMS key without permission', { encryption: 'sse-kms' }, refusal('AccessDenied', '', 403), /kms:GenerateDataKey and kms:Decrypt/],
+    ['SSE-C on AWS', { encryption: 'sse-c', endpoint: undefined }, refusal('AccessDenied', '', 403), /April 2026/],
   ])('%s: the hint names what to change', (_, changes, diagnosis, told) => {
     expect(hintFor(config(changes), diagnosis)).toMatch(told);
   });

@@ -1,6 +1,6 @@
 /**
- * Which S3 features a service supports. Some services are known by their address. The store assumes
- * that others support everything, until they refuse a feature.
+ * Tracks which S3 features a service supports. Some services are recognized by their endpoint. Others are assumed to
+ * support everything until they reject a feature.
  */
 import type { S3StoreConfig } from '../../config/types.ts';
 import type { Diagnosis } from '../faults.ts';
@@ -14,7 +14,7 @@ export interface Service {
   readonly unsigned: boolean;
   /** The bucket is in the path instead of the host name. */
   readonly pathStyle: boolean;
-  /** @returns true if the refusal shows a missing feature: then the same call may succeed without it */
+  /** @returns true if the rejection reveals a missing feature, so that the same call may succeed without it */
   learn(refusal: Diagnosis, used: Features): boolean;
 }
 
@@ -27,7 +27,7 @@ export interface Features {
 
 type Traits = Partial<Pick<Service, 'conditional' | 'checksum' | 'unsigned' | 'pathStyle'>>;
 
-/** By the end of the host name. docs/stores.md lists the sources. */
+/** Known services by host name suffix. docs/stores.md lists the sources. */
 const KNOWN: Readonly<Record<string, Traits>> = {
   'storage.googleapis.com': { conditional: false },
   'backblazeb2.com': { conditional: false },
@@ -43,7 +43,7 @@ const KNOWN: Readonly<Record<string, Traits>> = {
 export const WRONG_STYLE =
   /^(?:SecondLevelDomainForbidden|PathStyleDomainForbidden|InvalidPathAccess|VirtualHostDomainRequired)$|virtual[- ]?(?:host|styled)|third level domain/i;
 
-/** @param endpoint undefined: Amazon's */
+/** @param endpoint undefined for AWS */
 export function serviceOf({ checksum, pathStyle }: S3StoreConfig, endpoint: string | undefined): Service {
   const host = endpoint === undefined ? '' : (URL.parse(endpoint)?.hostname ?? '');
   const known = Object.entries(KNOWN).find(([end]) => host === end || host.endsWith(`.${end}`))?.[1];

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { PlainAgent } from './sockets.ts';
 
-/** Longer than any buffer on the way, and no two places alike. */
+/** The body is longer than any buffer in the path, and differs at every offset. */
 const body = Buffer.alloc(8 << 20);
 for (let at = 0; at < body.length; at += 4) body.writeUInt32LE(Math.imul(at, 2_654_435_761) >>> 0, at);
 
@@ -39,7 +39,7 @@ describe('a connection with one buffer', () => {
     const agent = new PlainAgent();
     const whole = await blocksOf(await ask(agent));
     expect(Buffer.concat(whole).equals(body)).toBe(true);
-    // What Node reads at once without it.
+    // Without this agent, Node reads at most 64 KiB at a time.
     expect(Math.max(...whole.map(({ length }) => length))).toBeGreaterThan(64 << 10);
     agent.destroy();
   });
@@ -68,7 +68,7 @@ describe('a connection with one buffer', () => {
     agent.destroy();
   });
 
-  test('slows the sender down while nothing is read', async () => {
+  test('applies backpressure to the sender while nothing is read', async () => {
     let waiting = false;
     answer = (_, response) => {
       waiting = !response.write(body);

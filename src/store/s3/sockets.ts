@@ -1,7 +1,7 @@
 /**
- * An agent for connections without TLS that reuses one buffer for all reads, instead of 64 KiB for
- * each. This halves the cost of a stream of 400 MiB, from 1.3 to 0.65 CPU seconds. With TLS the bytes
- * come from a buffer of OpenSSL.
+ * An agent for connections without TLS that reuses one buffer for all reads, instead of allocating 64 KiB for each.
+ * This halves the cost of a 400 MiB stream, from 1.3 to 0.65 CPU seconds. With TLS, the bytes come from an OpenSSL
+ * buffer.
  */
 import { Agent, type ClientRequestArgs } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -34,7 +34,7 @@ export class PlainAgent extends Agent {
       },
     };
     const socket: Duplex | null | undefined = super.createConnection(buffered, onCreated);
-    // Some servers close the connection after each answer.
+    // Some servers close the connection after each response.
     socket?.once('close', () => release(buffer));
     return socket;
   }

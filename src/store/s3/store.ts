@@ -1,4 +1,4 @@
-/** A store in a bucket of S3 or a compatible service. */
+/** A store in a bucket of S3 or an S3-compatible service. */
 import type { S3StoreConfig } from '../../config/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { Store } from '../types.ts';
@@ -13,7 +13,10 @@ import { readObject } from './read.ts';
 import { sweepUploads } from './sweep.ts';
 import type { Tuning } from '../tuning.ts';
 
-/** Connects to nothing yet. @throws WardenError `config-invalid` */
+/**
+ * Opens the store without connecting to it.
+ * @throws WardenError `config-invalid`
+ */
 export function openS3Store(config: S3StoreConfig, tools: { readonly logger: Logger; readonly tuning?: Partial<Tuning> }): Store {
   const bucket = openBucket(config, tools);
   const locks = openLocks(bucket);

@@ -1,4 +1,4 @@
-/** Ends unfinished multipart uploads. They are invisible, but the owner of the bucket pays for them. */
+/** Aborts unfinished multipart uploads. They are invisible, but the bucket owner pays for them. */
 import { AbortMultipartUploadCommand, ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
 import { parseKey } from '../../format/keys.ts';
 import type { SweepOptions, SweepReport } from '../types.ts';
@@ -6,9 +6,9 @@ import type { Bucket } from './bucket.ts';
 import { CallFault } from '../calls.ts';
 
 /**
- * Ends all uploads of `key`, which are ours because keys are unique. If the answer to a creation was
- * lost, only this finds the upload. Ignores errors: the sweep tries again later.
- * @param except id of an upload that continues
+ * Aborts all uploads of `key`, which are ours because keys are unique. If the response to a create request was lost,
+ * this is the only way to find the upload. Errors are ignored, because the sweep retries later.
+ * @param except the ID of an upload that continues
  */
 export async function abandonUploads(bucket: Bucket, key: string, except: string | undefined): Promise<void> {
   const signal = AbortSignal.timeout(bucket.tuning.abandonMs);
@@ -19,7 +19,7 @@ export async function abandonUploads(bucket: Bucket, key: string, except: string
   } catch {}
 }
 
-/** Ends old uploads of our objects. */
+/** Aborts old uploads of our objects. */
 export async function sweepUploads(bucket: Bucket, { signal, now, olderThanMs }: SweepOptions): Promise<SweepReport> {
   const removed: { what: 'multipart-upload'; name: string }[] = [];
   for (const upload of await allUploads(bucket, bucket.prefix, signal)) {
@@ -32,17 +32,17 @@ export async function sweepUploads(bucket: Bucket, { signal, now, olderThanMs }:
 }
 
 interface UnfinishedUpload {
-  /** With the prefix. */
+  /** The key including the prefix. */
   readonly key: string;
   readonly id: string;
   readonly startedMs: number | undefined;
 }
 
-/** False when the upload ended meanwhile. */
+/** Returns false if the upload has already been completed or aborted. */
 async function abort(bucket: Bucket, { key, id }: UnfinishedUpload, signal: AbortSignal): Promise<boolean> {
   const input = { Bucket: bucket.Bucket, Key: key, UploadId: id };
   try {
-    await bucket.call(`end of the upload of ${key}`, (send) => send(new AbortMultipartUploadCommand(input)), {
+    await bucket.call(`abort of the upload of ${key}`, (send) => send(new AbortMultipartUploadCommand(input)), {
       signal,
       expects: ['no-parts', 'missing'],
     });
@@ -53,10 +53,10 @@ async function abort(bucket: Bucket, { key, id }: UnfinishedUpload, signal: Abor
   }
 }
 
-/** A thousand uploads each. The next sweep continues. */
+/** Each page has a thousand uploads. The next sweep handles the rest. */
 const MAX_PAGES = 100;
 
-/** Lists all uploads first, because an abort could move the following pages. */
+/** Lists all uploads first, because an abort could shift the following pages. */
 async function allUploads(bucket: Bucket, prefix: string, signal: AbortSignal): Promise<UnfinishedUpload[]> {
   const uploads: UnfinishedUpload[] = [];
   let marker: { KeyMarker?: string; UploadIdMarker?: string } = {};
