@@ -8,19 +8,19 @@ import { benchFolder, bytesUnder, startWithDatabase } from './databases.ts';
 import { measure, MIB, settle, summarize, table, verdict, type Run } from './measure.ts';
 import { awsEnvironment, measureBackup } from './warden.ts';
 
-/** What the README promises. */
+/** The limits that the README promises. */
 const LIMITS = { localToEtcdctl: 1.0, localToDrain: 1.2, s3ToChain: 0.5 };
 
 export interface BackupBenchOptions {
   readonly rounds: number;
   readonly gib: number;
-  /** Only to a folder, or only to S3. */
+  /** Measures only backups to a local directory, or only backups to S3. */
   readonly only?: 'disk' | 's3' | undefined;
 }
 
 const TO_S3: ReadonlySet<string> = new Set(['etcd-warden, to S3', 'etcdctl, sha256sum, zstd -1 -T2, aws s3 cp']);
 
-/** A backup to disk and to S3 against what people do by hand, in turns, so that a busy minute meets all of them. */
+/** Compares backups to disk and to S3 with the equivalent manual commands. They run alternately, so background load affects all of them. */
 export async function benchBackup({ rounds, gib, only }: BackupBenchOptions): Promise<boolean> {
   const work = temporaryFolder('bench', benchFolder());
   await using cluster = await startWithDatabase(gib);
@@ -69,7 +69,7 @@ export async function benchBackup({ rounds, gib, only }: BackupBenchOptions): Pr
   const candidates = {
     'etcd-warden, to disk': () => measureBackup({ endpoint, to: store }),
     'etcdctl snapshot save': save,
-    'our client, to nothing': drain,
+    'our client, discarding the data': drain,
     'to disk, without checks': unchecked,
     'etcd-warden, to S3': () => measureBackup({ endpoint, to: 's3://bench/ours', gateway }),
     'etcdctl, sha256sum, zstd -1 -T2, aws s3 cp': chain,
@@ -78,7 +78,7 @@ export async function benchBackup({ rounds, gib, only }: BackupBenchOptions): Pr
   const names = (Object.keys(candidates) as Name[]).filter((name) => only === undefined || TO_S3.has(name) === (only === 's3'));
   const runs = Object.fromEntries(names.map((name) => [name, [] as Run[]])) as Record<Name, Run[]>;
 
-  // The database comes from the page cache in every round, the first too.
+  // Warms the page cache, so that the first round reads the database from it like the others.
   const streamed = Number((await drain()).stdout);
   let stored = 0;
   for (let round = 1; round <= rounds; round++) {
@@ -112,7 +112,7 @@ export async function benchBackup({ rounds, gib, only }: BackupBenchOptions): Pr
   const all: [string, number, number | undefined][] = [
     ['to disk : etcdctl snapshot save', ratio('etcd-warden, to disk', 'etcdctl snapshot save'), LIMITS.localToEtcdctl],
     ['to disk : without checks', ratio('etcd-warden, to disk', 'to disk, without checks'), undefined],
-    ['to disk : our client, to nothing', ratio('etcd-warden, to disk', 'our client, to nothing'), LIMITS.localToDrain],
+    ['to disk : our client, discarding the data', ratio('etcd-warden, to disk', 'our client, discarding the data'), LIMITS.localToDrain],
     ['to S3 : the four commands', ratio('etcd-warden, to S3', 'etcdctl, sha256sum, zstd -1 -T2, aws s3 cp'), LIMITS.s3ToChain],
   ];
   const checks = all.filter(([, value]) => !Number.isNaN(value));

@@ -1,4 +1,4 @@
-/** Builds the database of a revision in a scratch file, and closes it: a restore without its other steps. */
+/** Builds the database at a given revision in a scratch file and closes it. This is a point-in-time restore without its other steps. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 
@@ -9,7 +9,7 @@ type Choose = typeof import('../src/restore/changes/choose.ts');
 type Database = typeof import('../src/restore/changes/database.ts');
 type Logger = typeof import('../src/telemetry/logger.ts');
 
-/** Compiled, as the commands that it is compared with. */
+/** Loads the compiled module, because the commands that this script is compared with are compiled too. */
 async function compiled<Module>(path: string): Promise<Module> {
   return (await import(pathToFileURL(join(import.meta.dirname, '../dist', path)).href)) as Module;
 }
@@ -29,7 +29,7 @@ await withStores(config, Object.keys(config.stores), logger, async (stores) => {
   const catalog = await readCatalog(stores, 'default', { signal });
   const reading = { stores, identities: undefined, signal };
   const { moment } = await chooseMoment(catalog, { revision: BigInt(revision) }, { ...reading, now: now(), command: (words) => words });
-  if (moment === undefined) throw new Error(`no changes lead to revision ${revision}`);
+  if (moment === undefined) throw new Error(`the change log does not reach revision ${revision}`);
   const context = { config, logger, signal, now, progress: () => undefined };
   const database = await buildMoment(moment, { ...reading, changeStores: stores }, context);
   console.log(database.file.size);

@@ -1,4 +1,7 @@
-/** `changes`, the part that builds the data of a moment: from a backup of an empty cluster and a million recorded revisions. */
+/**
+ * The point-in-time recovery part of the `changes` benchmark: builds a database from a backup of an empty cluster and a
+ * change log of a million revisions.
+ */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync } from 'node:fs';
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
@@ -16,24 +19,24 @@ import { benchFolder } from './databases.ts';
 import { measure, MIB, settle, summarize, table, verdict, type Run } from './measure.ts';
 import { EXECUTABLE, measureBackup } from './warden.ts';
 
-/** The other tool replays changes through a server at 2 630 revisions a second. */
+/** The tool used for comparison replays changes through a server at 2 630 revisions per second. */
 const LIMITS = { perSecond: 50 * 2_630, rssMiB: 250 };
 const REVISIONS = 1_000_000;
 const KEYS = 100_000;
 const VALUE_BYTES = 1_010;
-/** Of segments that were joined: a day is tens of objects. */
+/** The size of a merged segment. One day of changes takes tens of objects. */
 const SEGMENT_BYTES = 64 * MIB;
-const ALONE = 'the database alone';
-/** Part of the folder's name: change it with anything that changes the data. */
+const ALONE = 'database build only';
+/** Part of the directory name. Change it whenever the generated data changes. */
 const RECIPE = 'r1';
 
-/** @returns whether the limits were kept */
+/** @returns whether all limits were met */
 export async function benchBuilding({ rounds }: { readonly rounds: number }): Promise<boolean> {
   const store = await recorded();
   const manifest = manifestIn(store);
   const revision = BigInt(manifest.revision) + BigInt(REVISIONS);
   const out = temporaryFolder('bench', benchFolder());
-  // A restore asks both whether a cluster runs there.
+  // A restore probes both addresses for a running cluster.
   const [endpoint, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
   const ways = [
     {
@@ -54,7 +57,7 @@ export async function benchBuilding({ rounds }: { readonly rounds: number }): Pr
     },
     { name: 'export --revision', words: ['export', 'latest', join(out, 'snapshot.db'), '--revision', String(revision)] },
     { name: 'get --revision', words: ['get', 'latest', '/bench/00000001', '--revision', String(revision)] },
-    // The others then read the whole database again: for the key, or to check it and to write it to its place.
+    // The other variants then re-read the whole database: to find the key, or to verify the database and write it to its destination.
     { name: ALONE, words: [] },
   ];
   const runs = ways.map((): Run[] => []);
@@ -91,7 +94,7 @@ export async function benchBuilding({ rounds }: { readonly rounds: number }): Pr
     ];
   });
   console.log(
-    `\n${table(['1 GiB, a million revisions', 'median s', 'min s', 'max s', 'CPU s', 'revisions a second', 'peak RSS MiB'], rows)}`,
+    `\n${table(['1 GiB, a million revisions', 'median s', 'min s', 'max s', 'CPU s', 'revisions per second', 'peak RSS MiB'], rows)}`,
   );
   return kept;
 }
@@ -109,7 +112,7 @@ function manifestIn(store: string): Manifest {
   ) as Manifest;
 }
 
-/** A store with one backup and the segments after it. Made once. */
+/** Returns a store with one backup and the segments that follow it. The store is created once and cached. */
 async function recorded(): Promise<string> {
   const folder = join(benchFolder(), `changes-${RECIPE}`);
   if (existsSync(folder)) return folder;
@@ -121,7 +124,7 @@ async function recorded(): Promise<string> {
     await cluster.etcdctl(['put', 'first', '1']);
     await measureBackup({ endpoint: cluster.endpoints[0]!, to: making });
   }
-  console.log('recording a million revisions, once');
+  console.log('recording a million revisions (first run only)');
   await writeSegments(making, manifestIn(making));
   renameSync(making, folder);
   return folder;
@@ -130,7 +133,7 @@ async function recorded(): Promise<string> {
 async function writeSegments(store: string, { lineage, clusterId, revision: newest }: Manifest): Promise<void> {
   const from = BigInt(newest);
   const seen = new Map<number, { readonly created: bigint; version: bigint }>();
-  // Compresses about five to one, as objects of Kubernetes do.
+  // The values compress about five to one, like Kubernetes objects.
   const noise = randomBytes(MIB).toString('base64');
   const text = '{"kind":"Lease","apiVersion":"coordination.k8s.io/v1","metadata":{"namespace":"kube-node-lease"}} '.repeat(10);
   for (let done = 0; done < REVISIONS;) {

@@ -9,25 +9,25 @@ import { measure, summarize, table, verdict } from './measure.ts';
 import { feel, grantProbeLease, type Felt } from './probes.ts';
 import { EXECUTABLE } from './warden.ts';
 
-/** Seconds that the slowest write may take longer than with etcdctl. */
+/** How many seconds longer the slowest write may take than with etcdctl. */
 const LIMIT = 0.5;
 const KEYS = 10_000;
 const VALUE_BYTES = 100;
-/** History that both keep, in revisions of the cluster; a hundred keys are written in each. */
+/** The history that both tools keep, in cluster revisions. Each revision writes a hundred keys. */
 const KEEP = 100;
 const GIB = 1024 ** 3;
 const QUIET_LIMIT_MS = 120_000;
 const OURS = 'etcd-warden compact';
 const ETCDCTL = 'etcdctl compact --physical';
-const NOTHING = 'nothing is compacted';
+const NOTHING = 'no compaction';
 
 export interface CompactionBenchOptions {
   readonly rounds: number;
-  /** Millions of revisions of keys that are compacted away each time. */
+  /** How many million key revisions each compaction removes. */
   readonly millions: number;
 }
 
-/** Writes through each of three members while a million revisions of keys are compacted away: by us, and by etcdctl. */
+/** Writes through each of three members while etcd-warden or etcdctl compacts a million key revisions. */
 export async function benchCompaction({ rounds, millions }: CompactionBenchOptions): Promise<boolean> {
   const work = temporaryFolder('bench-compaction');
   await using cluster = await startCluster({ minor: '3.6', members: 3, quotaBackendBytes: 16 * GIB });
@@ -36,7 +36,7 @@ export async function benchCompaction({ rounds, millions }: CompactionBenchOptio
   const contestants: Record<string, () => Promise<unknown>> = {
     [NOTHING]: () => delay(5_000),
     [OURS]: () => measure(EXECUTABLE, ['compact', '--keep', String(KEEP), '--yes', '--config', config, '--json', '--quiet']),
-    // It asks one member; what the others do yet is waited for, as we do.
+    // etcdctl waits for one member only. Wait for the other members too, as etcd-warden does.
     [ETCDCTL]: async () => {
       const { revision } = await cluster.members[0]!.status();
       await cluster.etcdctl(['--command-timeout=300s', 'compact', '--physical', String(revision - BigInt(KEEP))], { timeoutMs: 300_000 });
@@ -62,7 +62,7 @@ export async function benchCompaction({ rounds, millions }: CompactionBenchOptio
   return report(found, rounds, millions);
 }
 
-/** @throws Error when history from before this revision can still be read */
+/** @throws Error if history before this revision is still readable */
 async function proveCompacted(cluster: Cluster, name: string, revision: bigint): Promise<void> {
   const old = String(revision - BigInt(KEEP) - 1n);
   const answer = await cluster.etcdctl(['get', '/fill/00000000', `--rev=${old}`]).catch((error: Error) => error.message);
@@ -86,10 +86,10 @@ function report(found: Readonly<Record<string, readonly { felt: Felt; seconds: n
     const { median, min, max } = summarize(found[name]!.map(({ felt }) => of(felt) / 1000));
     return `${median.toFixed(3)} (${min.toFixed(3)} to ${max.toFixed(3)})`;
   };
-  console.log(`${millions} million revisions of keys, three members of 3.6 on one machine, ${rounds} rounds in turns\n`);
+  console.log(`${millions} million key revisions, three etcd 3.6 members on one host, ${rounds} alternating rounds\n`);
   console.log(
     table(
-      ['seconds: median (min to max)', 'slowest write', 'no write anywhere', 'no renewal anywhere', 'all of it, median'],
+      ['seconds: median (min to max)', 'slowest write', 'longest write gap', 'longest renewal gap', 'total time, median'],
       Object.keys(found).map((name) => [
         name,
         row(name, ({ slowestWrite }) => slowestWrite),
@@ -99,9 +99,9 @@ function report(found: Readonly<Record<string, readonly { felt: Felt; seconds: n
       ]),
     ),
   );
-  // Round by round: what else the machine does in that minute meets both.
+  // Compare round by round, so that background load affects both tools alike.
   const more = found[OURS]!.map(({ felt }, round) => (felt.slowestWrite - found[ETCDCTL]![round]!.felt.slowestWrite) / 1000);
   const worst = Math.max(...more);
-  console.log(`\nour slowest write over that of etcdctl, the worst of the rounds: ${verdict(worst, LIMIT, ' s')}`);
+  console.log(`\nslowest write, etcd-warden minus etcdctl, worst round: ${verdict(worst, LIMIT, ' s')}`);
   return worst <= LIMIT;
 }

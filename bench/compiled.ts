@@ -1,8 +1,8 @@
-/** Loads compiled modules of the product, for scripts that are compared with its executable. */
+/** Loads compiled product modules for scripts that are compared with the executable. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 
-/** @param path below dist */
+/** @param path relative to dist */
 export async function load<Module>(path: string): Promise<Module> {
   return (await import(pathToFileURL(join(import.meta.dirname, '../dist', path)).href)) as Module;
 }

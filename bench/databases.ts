@@ -16,20 +16,21 @@ import manifest from '../tools/setup/find.cjs';
 import { startCluster, type Cluster } from '../test/support/cluster.ts';
 import { run } from '../test/support/processes.ts';
 
-/** Part of the folder's name: change it with anything that changes the data. */
+/** Part of the directory name. Change it whenever the generated data changes. */
 const RECIPE = 'r1';
 const VALUE_BYTES = 10 * 1024;
 const GIB = 1024 ** 3;
 const MIB = 1024 ** 2;
 const QUOTA = 16 * GIB;
-/** Opening walks the whole tree and reads every key. */
+/** At startup, etcd walks the whole tree and reads every key. */
 const START_TIMEOUT_MS = 180_000;
 /**
- * Keep the raft log short: at its defaults etcd would hold the gigabytes just written in its memory and its WAL, and read them again at each start.
+ * Keeps the raft log short. By default, etcd would hold the gigabytes just written in memory and in its WAL, and
+ * re-read them at every start.
  */
 const FLAGS = ['--snapshot-count=100', '--snapshot-catchup-entries=10'];
 
-/** Everything of the benchmarks lies on one disk: databases, backups, the buckets of the S3 gateway. */
+/** All benchmark data is on one disk: databases, backups and the buckets of the S3 gateway. */
 export function benchFolder(): string {
   const folder = join(manifest.cacheFolder(), 'bench');
   mkdirSync(folder, { recursive: true });
@@ -37,8 +38,9 @@ export function benchFolder(): string {
 }
 
 /**
- * A member of etcd 3.6 with a database of about so many GiB, whose values compress about five to one. Made once per machine and kept, since
- * filling takes minutes; a sparse one has the data of the 2 GiB one and free pages after it.
+ * Starts an etcd 3.6 member with a database of about `gib` GiB, whose values compress about five to one. The database
+ * is created once per host and cached, because filling it takes minutes. A sparse database has the data of the 2 GiB
+ * database, followed by free pages.
  */
 export async function startWithDatabase(gib: number, options: { sparse?: boolean } = {}): Promise<Cluster> {
   return startOver(options.sparse === true ? await sparseData(gib) : await filledData(gib));
@@ -54,7 +56,7 @@ async function startOver(dataDir: string): Promise<Cluster> {
     fsync: true,
     startTimeoutMs: START_TIMEOUT_MS,
   });
-  // The data is used in place: a backup that was killed in an earlier run has left its lock here.
+  // The data is used in place, so a backup that was killed in an earlier run may have left its lock behind.
   await cluster.etcdctl(['del', '--prefix', '/etcd-warden/']);
   return cluster;
 }
@@ -64,9 +66,9 @@ async function filledData(gib: number): Promise<string> {
   if (existsSync(folder)) return folder;
   const making = `${folder}.making`;
   rmSync(making, { recursive: true, force: true });
-  // Each value begins a page of 4 KiB of its own and fills three.
+  // Each value starts on its own 4 KiB page and takes three pages.
   const keys = Math.round((gib * GIB) / (3 * 4096));
-  console.log(`filling a database of ${gib} GiB, once: ${keys} keys of ${VALUE_BYTES} bytes`);
+  console.log(`filling a ${gib} GiB database (first run only): ${keys} keys of ${VALUE_BYTES} bytes`);
   const cluster = await startCluster({ minor: '3.6', dataDir: making, dataRoot: benchFolder(), quotaBackendBytes: QUOTA, flags: FLAGS });
   let reported = 0;
   try {
@@ -87,29 +89,32 @@ async function filledData(gib: number): Promise<string> {
   return folder;
 }
 
-/** The three databases that deep reading is measured on. */
+/** The three databases for benchmarks that read every record. */
 export type Kind = 'large values' | 'small values' | 'churned';
 export const KINDS: readonly Kind[] = ['large values', 'small values', 'churned'];
 
-/** A member of etcd 3.6 with one of them: 2 GiB of 10 KiB values; 2 million keys of 400 bytes; 2 GiB of which most was rewritten several times. */
+/**
+ * Starts an etcd 3.6 member with one of these databases: 2 GiB of 10 KiB values, 2 million keys of 400 bytes, or 2 GiB
+ * that were mostly rewritten several times.
+ */
 export async function startWithKind(kind: Kind): Promise<Cluster> {
   if (kind === 'large values') return startWithDatabase(2);
   return startOver(kind === 'small values' ? await smallValues() : await churned());
 }
 
-/** Key and value take 400 bytes. */
+/** Key and value take 400 bytes together. */
 function smallValues(): Promise<string> {
-  return madeOnce('small', 'a database of 2 million keys of 400 bytes', async (cluster) => {
+  return madeOnce('small', 'a database with 2 million keys of 400 bytes', async (cluster) => {
     await cluster.fill({ keys: 2_000_000, valueBytes: 386, prefix: '/fill/' });
   });
 }
 
 /**
- * Four fifths of the keys are rewritten in another order each time, and what was before is compacted away: new pages take the place of free ones
- * all over the file. The last round is not compacted, so that it holds history.
+ * Each round rewrites four fifths of the keys in a different order and compacts the old revisions, so new pages reuse
+ * free pages all over the file. The last round is not compacted, so that the database has history.
  */
 function churned(): Promise<string> {
-  return madeOnce('churned', 'a churned database of 2 GiB', async (cluster) => {
+  return madeOnce('churned', 'a churned 2 GiB database', async (cluster) => {
     const keys = 130_000;
     const step = 10;
     await cluster.fill({ keys, valueBytes: VALUE_BYTES, prefix: '/fill/' });
@@ -119,7 +124,7 @@ function churned(): Promise<string> {
       for (const part of rewritten) {
         const first = part * (keys / step);
         ({ revision } = await cluster.fill({ keys: keys / step, first, valueBytes: VALUE_BYTES, prefix: '/fill/', seed: round + 2 }));
-        // As an API server does, every five minutes: far more often than everything is rewritten.
+        // An API server compacts every five minutes, which is far more often than all keys are rewritten.
         if (round < 3 || part === rewritten[1]) await cluster.etcdctl(['compact', '--physical', String(revision)], { timeoutMs: 120_000 });
       }
       console.log(`  round ${round + 1} of 4: revision ${revision}, ${(await cluster.members[0]!.status()).dbSize / MIB} MiB`);
@@ -127,15 +132,15 @@ function churned(): Promise<string> {
   });
 }
 
-/** Keys and sizes as an API server has them: mostly pods and their kin, spread over namespaces. */
+/** Keys and sizes are typical of an API server: mostly pods and related objects, spread over namespaces. */
 const OBJECTS = ['pods', 'replicasets', 'deployments', 'configmaps', 'secrets', 'services/specs', 'persistentvolumeclaims', 'events'];
 const NAMESPACES = 25;
 
-/** A member with 200 000 objects of Kubernetes, of 700 bytes each. */
+/** Starts a member with 200 000 Kubernetes objects of 700 bytes each. */
 export async function startWithObjects(): Promise<Cluster> {
   const each = 200_000 / OBJECTS.length / NAMESPACES;
   return startOver(
-    await madeOnce('objects', 'a database of 200 000 objects of Kubernetes', async (cluster) => {
+    await madeOnce('objects', 'a database with 200 000 Kubernetes objects', async (cluster) => {
       for (const kind of OBJECTS)
         for (let namespace = 0; namespace < NAMESPACES; namespace++)
           await cluster.fill({ keys: each, valueBytes: 700, prefix: `/registry/${kind}/team-${namespace}/web-` });
@@ -148,7 +153,7 @@ async function madeOnce(name: string, what: string, make: (cluster: Cluster) => 
   if (existsSync(folder)) return folder;
   const making = `${folder}.making`;
   rmSync(making, { recursive: true, force: true });
-  console.log(`filling ${what}, once`);
+  console.log(`filling ${what} (first run only)`);
   const cluster = await startCluster({ minor: '3.6', dataDir: making, dataRoot: benchFolder(), quotaBackendBytes: QUOTA, flags: FLAGS });
   try {
     await make(cluster);
@@ -172,8 +177,9 @@ async function sparseData(gib: number): Promise<string> {
 }
 
 /**
- * Lets a bbolt file end at so many bytes, by its high-water mark: everything behind the last page in use is free. etcd stores no list of free
- * pages, so it finds that out when it opens the file. Layout: bbolt internal/common/meta.go and page.go, version 2, little-endian.
+ * Extends a bbolt file to `bytes` by raising its high-water mark, so that everything after the last used page is free.
+ * etcd stores no freelist and rebuilds it when it opens the file. Layout: bbolt internal/common/meta.go and page.go,
+ * version 2, little-endian.
  */
 export function raiseHighWaterMark(file: string, bytes: number): void {
   const handle = openSync(file, 'r+');
@@ -185,7 +191,7 @@ export function raiseHighWaterMark(file: string, bytes: number): void {
     readSync(handle, header, 0, header.length, page * pageSize);
     const meta = header.subarray(16);
     if (meta.readUInt32LE(0) !== 0xed0cdaed || meta.readUInt32LE(4) !== 2)
-      throw new Error(`${file}: page ${page} is no meta page of bbolt`);
+      throw new Error(`${file}: page ${page} is not a bbolt meta page`);
     meta.writeBigUInt64LE(BigInt(bytes / pageSize), 40);
     meta.writeBigUInt64LE(fnv1a(meta.subarray(0, 56)), 56);
     writeSync(handle, header, 0, header.length, page * pageSize);
@@ -193,14 +199,14 @@ export function raiseHighWaterMark(file: string, bytes: number): void {
   closeSync(handle);
 }
 
-/** FNV-1a of 64 bits, which bbolt puts at the end of a meta page. */
+/** Computes the 64-bit FNV-1a checksum that bbolt stores at the end of a meta page. */
 function fnv1a(data: Buffer): bigint {
   let hash = 0xcbf29ce484222325n;
   for (const byte of data) hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n);
   return hash;
 }
 
-/** The bytes of all files under a folder. */
+/** Returns the total size of all files under a directory. */
 export function bytesUnder(folder: string): number {
   return readdirSync(folder, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())

@@ -9,28 +9,28 @@ import { measure, summarize, table, verdict } from './measure.ts';
 import { feel, grantProbeLease, type Felt } from './probes.ts';
 import { EXECUTABLE } from './warden.ts';
 
-/** What the README promises. Seconds, and shares of one. */
+/** The limits that the README promises, in seconds or as fractions. */
 const LIMITS = { renewal: 0.25, renewalShare: 0.1, write: 0.25, prediction: 0.2 };
 const GIB = 1024 ** 3;
-/** Between two contestants, so that none pays for the one before; and for a moment without other work on the machine at most so long. */
+/** The pause between two candidates, so that neither pays for the previous run, and the longest wait for an idle host. */
 const REST_MS = 2_000;
 const QUIET_LIMIT_MS = 120_000;
 const OURS = 'etcd-warden defrag --all --yes';
 const ETCDCTL = 'etcdctl defrag --cluster';
-const NOTHING = 'nothing is defragmented';
+const NOTHING = 'no defragmentation';
 
 export interface DefragBenchOptions {
   readonly rounds: number;
   readonly gib: number;
 }
 
-/** One run of a contestant. */
+/** One run of a candidate. */
 interface Turn {
   readonly felt: Felt;
   readonly seconds: number;
-  /** What other programs took of the machine meanwhile, 0 to 1. */
+  /** The share of the host's CPU that other processes used during the run, 0 to 1. */
   readonly others: number;
-  /** Of ours, in the order of the members: what was said before, and what happened. */
+  /** The predicted and the actual pause of each member, in order. Only runs of etcd-warden have them. */
   readonly freezes: readonly Freeze[];
 }
 
@@ -41,10 +41,10 @@ interface Freeze {
   readonly stallMs: number;
 }
 
-/** Writes and lease renewals through each of three members while all of them are defragmented: by us, and by etcdctl. */
+/** Writes and renews a lease through each of three members while etcd-warden or etcdctl defragments all of them. */
 export async function benchDefrag({ rounds, gib }: DefragBenchOptions): Promise<boolean> {
   const work = temporaryFolder('bench-defrag');
-  // A raft log of 10 000 entries of a mebibyte each would not fit beside three databases in memory.
+  // A raft log of 10 000 entries of 1 MiB each would not fit in memory next to three databases.
   await using cluster = await startCluster({ minor: '3.6', members: 3, quotaBackendBytes: 16 * GIB, flags: ['--snapshot-count=1000'] });
   const config = writeConfig(work, cluster);
   await fillLive(cluster, gib);
@@ -88,11 +88,12 @@ async function ourTurn(cluster: Cluster, config: string, round: number): Promise
   const freezes = actions.flatMap(({ action, member = '', predictedMs = 0 }) =>
     action === 'defrag' ? [{ round, member, predictedMs, stallMs: felt.endpoints.get(member) ?? 0 }] : [],
   );
-  if (outcome !== 'done' || freezes.length !== cluster.members.length) throw new Error(`the round is ${outcome}:\n${result.stdout}`);
+  if (outcome !== 'done' || freezes.length !== cluster.members.length)
+    throw new Error(`the maintenance round did not defragment every member (outcome ${outcome}):\n${result.stdout}`);
   return { felt, seconds: result.seconds, others: share, freezes };
 }
 
-/** The state folder stays from round to round: what a member needed before is what is predicted. */
+/** The state directory is kept between rounds, because predictions are based on each member's earlier defragmentations. */
 function writeConfig(work: string, cluster: Cluster): string {
   mkdirSync(join(work, 'store'), { mode: 0o700 });
   const config = {
@@ -111,17 +112,17 @@ function report(turns: Readonly<Record<string, readonly Turn[]>>, rounds: number
     return `${median.toFixed(3)} (${min.toFixed(3)} to ${max.toFixed(3)})`;
   };
   const sum = (name: string, of: (felt: Felt) => number): number => turns[name]!.reduce((total, { felt }) => total + of(felt), 0);
-  console.log(`${gib} GiB each, four tenths of it free, three members of 3.6 on one machine, ${rounds} rounds in turns\n`);
+  console.log(`${gib} GiB per member, 40 % of it free, three etcd 3.6 members on one host, ${rounds} alternating rounds\n`);
   console.log(
     table(
       [
         'seconds: median (min to max)',
-        'no renewal',
-        'no write',
-        'one endpoint without a write',
+        'renewal gap',
+        'write gap',
+        'write gap on one endpoint',
         'slowest write',
-        'all of it',
-        'other programs, of the machine',
+        'total time',
+        'CPU share of other processes',
       ],
       Object.keys(turns).map((name) => [
         name,
@@ -136,7 +137,7 @@ function report(turns: Readonly<Record<string, readonly Turn[]>>, rounds: number
   );
   console.log(
     `\n${table(
-      ['clients that know all endpoints', 'writes', 'single attempts that failed', 'errors'],
+      ['clients with all endpoints', 'writes', 'failed attempts', 'errors'],
       Object.keys(turns).map((name) => [
         name,
         String(sum(name, ({ clientWrites }) => clientWrites)),
@@ -148,9 +149,9 @@ function report(turns: Readonly<Record<string, readonly Turn[]>>, rounds: number
   const freezes = turns[OURS]!.flatMap((one) => one.freezes);
   console.log(
     `\n${table(
-      ['round', 'member', 'predicted s', 'its endpoint without a write, s', 'off by'],
+      ['round', 'member', 'predicted s', 'write gap on its endpoint, s', 'off by'],
       freezes.map((freeze) => [
-        freeze.round === 1 ? '1, nothing learned yet' : String(freeze.round),
+        freeze.round === 1 ? '1, no history yet' : String(freeze.round),
         freeze.member,
         (freeze.predictedMs / 1000).toFixed(2),
         (freeze.stallMs / 1000).toFixed(2),
@@ -167,14 +168,14 @@ function report(turns: Readonly<Record<string, readonly Turn[]>>, rounds: number
   const off = summarize(learned.length === 0 ? [Infinity] : learned);
   console.log(
     `\n${table(
-      ['of ours', ''],
+      ['etcd-warden', ''],
       [
-        ['longest time without a renewal', verdict(renewal, LIMITS.renewal, ' s')],
-        ["the same : etcdctl's", verdict(share, LIMITS.renewalShare)],
-        ['longest time without a write', verdict(write, LIMITS.write, ' s')],
-        ['errors of clients that know all endpoints', verdict(errors, 0)],
-        ['stall off the predicted one, median of members and rounds', verdict(off.median, LIMITS.prediction)],
-        ['the same, worst', off.max.toFixed(2)],
+        ['longest renewal gap', verdict(renewal, LIMITS.renewal, ' s')],
+        ['its ratio to that of etcdctl', verdict(share, LIMITS.renewalShare)],
+        ['longest write gap', verdict(write, LIMITS.write, ' s')],
+        ['errors of clients with all endpoints', verdict(errors, 0)],
+        ['prediction error, median over members and rounds', verdict(off.median, LIMITS.prediction)],
+        ['prediction error, worst', off.max.toFixed(2)],
       ],
     )}`,
   );
@@ -187,7 +188,7 @@ function longestEndpoint({ endpoints }: Felt): number {
   return Math.max(...endpoints.values());
 }
 
-/** Positive when it took longer than predicted. */
+/** The result is positive if the pause was longer than predicted. */
 function offBy({ predictedMs, stallMs }: Freeze): number {
   return stallMs / predictedMs - 1;
 }

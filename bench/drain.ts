@@ -1,4 +1,4 @@
-/** Reads a member's whole snapshot with the product's own client and throws it away: the floor below which no backup can be. */
+/** Reads a member's complete snapshot with the product's own client and discards it. No backup can be faster than this. */
 import { clientOf } from './compiled.ts';
 
 const [endpoint] = process.argv.slice(2) as [string];

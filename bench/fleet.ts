@@ -1,4 +1,4 @@
-/** `fleet`: what a daemon needs for many clusters whose backups are all due at the same time. */
+/** The `fleet` benchmark measures the resources that a daemon needs for many clusters whose backups are all due at the same time. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -12,19 +12,19 @@ import { benchFolder, startWithDatabase } from './databases.ts';
 import { childrenOf, processUsage, table, verdict } from './measure.ts';
 import { EXECUTABLE } from './warden.ts';
 
-/** Of the clusters that the fleet stands for. */
+/** The backup interval of the simulated clusters. */
 const INTERVAL_S = 15 * 60;
-/** 20 MB for each cluster. */
+/** Each cluster has 20 MB. */
 const GIB = 0.02;
 const LIMITS = { memoryMiB: 700, latestSeconds: INTERVAL_S, growth: 1.1 };
 const LOOK_MS = 500;
-/** Without a job for so long, the round is over. */
+/** The round is over when no job has run for this long. */
 const QUIET_MS = 5_000;
 const START_MS = 600_000;
 
 export interface FleetBenchOptions {
   readonly sizes: readonly number[];
-  /** How many of the clusters also record their changes. */
+  /** How many of the clusters also record a change log. */
   readonly recorded: number;
 }
 
@@ -32,17 +32,17 @@ interface Round {
   readonly clusters: number;
   readonly peakMiB: number;
   readonly restMiB: number;
-  /** From the time when all backups were due to the start of the last one, and to the end of the last job. */
+  /** The time from when all backups were due until the last backup started, and until the last job finished. */
   readonly latestSeconds: number;
   readonly roundSeconds: number;
   readonly cpuSeconds: number;
-  /** Of a core, between the rounds. */
+  /** CPU usage between the rounds, in percent of one core. */
   readonly restPercent: number;
   readonly backups: number;
   readonly warnings: readonly string[];
 }
 
-/** @returns whether the limits were kept */
+/** @returns whether all limits were met */
 export async function benchFleet({ sizes, recorded }: FleetBenchOptions): Promise<boolean> {
   await using cluster = await startWithDatabase(GIB);
   const rounds: Round[] = [];
@@ -50,17 +50,17 @@ export async function benchFleet({ sizes, recorded }: FleetBenchOptions): Promis
     const round = await measureRound(cluster, clusters, Math.min(recorded, clusters));
     rounds.push(round);
     console.log(
-      `${clusters} clusters: ${round.backups} backups, ${round.peakMiB.toFixed(0)} MiB, ${round.cpuSeconds.toFixed(0)} CPU seconds, the last job ended after ${round.roundSeconds.toFixed(0)} s`,
+      `${clusters} clusters: ${round.backups} backups, ${round.peakMiB.toFixed(0)} MiB, ${round.cpuSeconds.toFixed(0)} CPU seconds, the last job finished after ${round.roundSeconds.toFixed(0)} s`,
     );
     for (const warning of round.warnings) console.log(`  ${warning}`);
   }
   const first = rounds[0]!;
   const shareOf = ({ cpuSeconds, restPercent }: Round): number => (cpuSeconds / INTERVAL_S) * 100 + restPercent;
   const growth = (round: Round): number => shareOf(round) / round.clusters / (shareOf(first) / first.clusters);
-  console.log(`\nall backups due at the same second, ${recorded} clusters also record their changes\n`);
+  console.log(`\nall backups are due in the same second; ${recorded} clusters also record a change log\n`);
   console.log(
     table(
-      ['clusters', 'memory, MiB', 'at rest, MiB', 'latest start, s', 'all work done, s', 'share of a core', 'for each cluster'],
+      ['clusters', 'memory, MiB', 'when idle, MiB', 'latest start, s', 'all work done, s', 'CPU, share of a core', 'per cluster, relative'],
       rounds.map((round) => [
         String(round.clusters),
         verdict(round.peakMiB, LIMITS.memoryMiB),
@@ -92,9 +92,9 @@ async function measureRound(cluster: Cluster, clusters: number, recorded: number
         endpoints: [cluster.endpoints[0]],
         keyPrefix: `/fleet/${name}/`,
         backup: { schedule },
-        // Both are due every few minutes. They get their turn in the measured round.
+        // The doctor and maintenance are due every few minutes, so both run in the measured round.
         retention: { keepLast: 10 },
-        // Once a day, but the first time at once.
+        // Verification runs once a day, but the first run would start immediately.
         verify: { schedule: 'off' },
         doctor: { schedule },
         maintenance: { schedule },
@@ -110,7 +110,7 @@ async function measureRound(cluster: Cluster, clusters: number, recorded: number
   };
   try {
     await using daemon = await startDaemon(config('0 0 1 1 *'), { program: EXECUTABLE, timeoutMs: 2 * INTERVAL_S * 1000 });
-    // Without a backup, the first one is due at once.
+    // A cluster without a backup gets its first backup immediately.
     await untilQuiet(daemon, () => startsIn(store).length >= clusters);
     const restMiB = memoryOf(daemon.pid);
     const idle = cpuOf(daemon.pid);
@@ -157,7 +157,7 @@ interface Start {
   readonly timeMs: number;
 }
 
-/** The complete backups in the store. Their ids begin with the time of their start. */
+/** Lists the complete backups in the store. A backup ID begins with its start time. */
 function startsIn(store: string): readonly Start[] {
   try {
     return readdirSync(store, { recursive: true, encoding: 'utf8' }).flatMap((key) => {
@@ -169,7 +169,7 @@ function startsIn(store: string): readonly Start[] {
   }
 }
 
-/** Resolves when the condition holds and no job has been running or waiting for some seconds. */
+/** Resolves when the condition holds and no job has been running or queued for a few seconds. */
 async function untilQuiet(daemon: Daemon, condition: () => boolean): Promise<void> {
   let busyMs = Date.now();
   await until(
@@ -178,18 +178,18 @@ async function untilQuiet(daemon: Daemon, condition: () => boolean): Promise<voi
       if (jobs > (await recordings(daemon))) busyMs = Date.now();
       return Date.now() - busyMs >= QUIET_MS && condition();
     },
-    () => `the daemon does not come to rest:\n${daemon.output().slice(-5000)}`,
+    () => `the daemon does not become idle:\n${daemon.output().slice(-5000)}`,
     { timeoutMs: START_MS + INTERVAL_S * 1000, everyMs: 2_000 },
   );
 }
 
-/** Their jobs have no end. */
+/** Counts the change log recorders, whose jobs never finish. */
 async function recordings(daemon: Daemon): Promise<number> {
   const { body } = await daemon.get('/metrics');
   return body.split('\n').filter((line) => line.startsWith('etcd_warden_changes_waiting_bytes{')).length;
 }
 
-/** Seconds of a processor that the daemon and all its jobs have used, also those that have ended. */
+/** Returns the CPU seconds that the daemon and all its jobs have used, including jobs that have exited. */
 function cpuOf(pid: number): number {
   // Fields 16 and 17 of proc(5), after the name in parentheses.
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ').pop()!.split(' ');
@@ -197,7 +197,7 @@ function cpuOf(pid: number): number {
   return ended + [pid, ...childrenOf(pid)].reduce((sum, one) => sum + (processUsage(one)?.cpuSeconds ?? 0), 0);
 }
 
-/** Of the daemon and its jobs. What they share, such as the program, counts once. */
+/** Returns the memory of the daemon and its jobs. Shared pages, such as those of the binary, count once. */
 function memoryOf(pid: number): number {
   const kib = [pid, ...childrenOf(pid)].map((one) => {
     try {

@@ -1,27 +1,30 @@
-/** A cluster whose databases hold as much that can be given back, time and again: each contestant finds the same. */
+/** Repeatedly creates the same amount of reclaimable space in a cluster's databases, so that every candidate starts from the same state. */
 import type { Cluster } from '../test/support/cluster.ts';
 import { until } from '../test/support/processes.ts';
 
 const VALUE_BYTES = 10 * 1024;
-/** A value of 10 KiB takes three pages of bbolt. */
+/** A 10 KiB value takes three bbolt pages. */
 const STORED_BYTES = 3 * 4096;
 const GIB = 1024 ** 3;
-/** Of the wanted size: what is there once. The rest is written over and compacted away. */
+/** The share of the target size that is live data. The rest is overwritten and compacted. */
 const LIVE_SHARE = 0.6;
-/** In use does not fall any more for so many looks in a row; what writers add and a transaction frees is less than this. */
+/**
+ * A compaction has finished when the size in use has not dropped for this many consecutive polls. Concurrent writes and
+ * transactions change it by less than `STILL_BYTES`.
+ */
 const STILL_LOOKS = 4;
 const STILL_BYTES = 256 * 1024;
 const LOOK_MS = 400;
 
-/** Keys of about `gib` x 0.6 in all; nothing to be given back yet. */
+/** Writes about `gib` x 0.6 of keys, without any reclaimable space yet. */
 export async function fillLive(cluster: Cluster, gib: number): Promise<void> {
   await cluster.fill({ keys: keysOf(gib * LIVE_SHARE), valueBytes: VALUE_BYTES, seed: 1 });
 }
 
 /**
- * Writes so many of them over that each database has about `gib`, four tenths of it free.
- * @param seed another one each time
- * @throws Error when less than a third can be given back anywhere
+ * Overwrites keys until each database has about `gib`, of which 40 % is free.
+ * @param seed must differ for each call
+ * @throws Error if less than a third of any database is reclaimable
  */
 export async function fragment(cluster: Cluster, gib: number, seed: number): Promise<void> {
   const { revision } = await cluster.fill({ keys: keysOf(gib * (1 - LIVE_SHARE)), valueBytes: VALUE_BYTES, seed });
@@ -30,11 +33,11 @@ export async function fragment(cluster: Cluster, gib: number, seed: number): Pro
   for (const member of cluster.members) {
     const { dbSize, dbSizeInUse } = await member.status();
     if (dbSize - dbSizeInUse < dbSize / 3)
-      throw new Error(`${member.name} has ${dbSizeInUse} of ${dbSize} bytes in use: too little to give back`);
+      throw new Error(`${member.name} has ${dbSizeInUse} of ${dbSize} bytes in use: too little space to reclaim`);
   }
 }
 
-/** etcd waits for the member alone that it asked; the others may still be at it. */
+/** Waits until all members have compacted. etcd waits only for the member that received the request. */
 export async function compacted(cluster: Cluster): Promise<void> {
   let last: readonly number[] = [];
   let still = 0;
@@ -45,7 +48,7 @@ export async function compacted(cluster: Cluster): Promise<void> {
       last = now;
       return still >= STILL_LOOKS;
     },
-    'a compaction does not end',
+    'the compaction did not finish',
     { timeoutMs: 300_000, everyMs: LOOK_MS },
   );
 }

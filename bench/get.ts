@@ -7,7 +7,7 @@ import { benchFolder, startWithDatabase } from './databases.ts';
 import { measure, MIB, settle, summarize, table, verdict, type Run } from './measure.ts';
 import { awsEnvironment, EXECUTABLE, measureBackup } from './warden.ts';
 
-/** What the README promises: from the start of the process to its output, and what goes over the wire. */
+/** The limits that the README promises: bytes downloaded, and the time from process start to output. */
 const FETCHED_MIB = 24;
 const KEY_SECONDS = 1;
 const OBJECT_SECONDS = 1.2;
@@ -19,7 +19,7 @@ export interface GetBenchOptions {
   readonly gib: number;
 }
 
-/** One key and one object of Kubernetes out of a backup in S3, in a bucket that holds this backup alone. */
+/** Reads one key and one Kubernetes object from a backup in S3. The bucket holds only this backup. */
 export async function benchGet({ rounds, gib }: GetBenchOptions): Promise<boolean> {
   const work = temporaryFolder('bench', benchFolder());
   await using gateway = await startGateway({ dataRoot: work, keepAlive: true });
@@ -30,7 +30,7 @@ export async function benchGet({ rounds, gib }: GetBenchOptions): Promise<boolea
     const value = configMapValue('shop', 'settings', { level: 'info' });
     await cluster.members[0]!.rpc.call('etcdserverpb.KV/Put', encode([1, OBJECT.key], [2, value]));
     const run = await measureBackup({ endpoint: cluster.endpoints[0]!, to: 's3://bench/ours', gateway, index: true });
-    console.log(`backed up in ${run.seconds.toFixed(1)} s, with its key index`);
+    console.log(`backed up in ${run.seconds.toFixed(1)} s, including the key index`);
     const listed = await cluster.etcdctl(['get', '', '--from-key', '--keys-only', '--limit=2000']);
     const found = listed.split('\n').filter((line) => line !== '' && /^[\x20-\x7e]+$/u.test(line));
     for (let i = 0; i < rounds; i += 1) keys.push(found[Math.floor((i * found.length) / rounds)]!);
@@ -45,13 +45,13 @@ export async function benchGet({ rounds, gib }: GetBenchOptions): Promise<boolea
     const runs: Run[] = [];
     for (const words of commands) runs.push(await get(words, gateway.endpoint));
     const seconds = summarize(runs.map((run) => run.seconds));
-    // Once more through a proxy that counts: the size of what is asked for by range.
+    // Run once more through a proxy, to add up the sizes of the range requests.
     await using proxy = await startS3FaultProxy(gateway.endpoint);
     await get(commands[0]!, proxy.url);
     const fetched = proxy.requests.reduce((sum, { verb, headers }) => sum + (verb === 'Get' ? lengthOf(headers.range) : 0), 0);
     console.log(
       `\n${table(
-        [`${name} out of S3`, ''],
+        [`${name} from S3`, ''],
         [
           ['median, s', verdict(seconds.median, limit)],
           ['min to max, s', `${seconds.min.toFixed(2)} to ${seconds.max.toFixed(2)}`],
@@ -75,7 +75,7 @@ export async function benchGet({ rounds, gib }: GetBenchOptions): Promise<boolea
   return !kept.includes(false);
 }
 
-/** What is read whole is a manifest or a check, of at most 8 KiB. */
+/** Only a manifest or a check is read without a range, and these take at most 8 KiB. */
 function lengthOf(range: string | undefined): number {
   const [, from, to] = /bytes=(\d+)-(\d+)/.exec(range ?? '') ?? [];
   return from === undefined ? 8192 : Number(to) - Number(from) + 1;

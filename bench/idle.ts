@@ -10,13 +10,13 @@ import { EXECUTABLE } from './warden.ts';
 const LIMITS = { rssMiB: 100, cpuPercent: 0.2 };
 const MINUTE_MS = 60_000;
 
-/** A daemon one minute after a backup: what it holds, and what it takes of a core in the minute after that. */
+/** Measures a daemon's memory one minute after a backup, and its CPU usage during the next minute. */
 export async function benchIdle({ gib }: { gib: number }): Promise<boolean> {
   const work = temporaryFolder('bench', benchFolder());
   await using cluster = await startWithDatabase(gib);
   await using daemon = await startDaemon(
     {
-      // One backup soon, and the next far away.
+      // The first backup is due soon, and the next one a day later.
       clusters: {
         bench: { endpoints: [cluster.endpoints[0]], backup: { stores: ['disk'], schedule: dailyAt(new Date(Date.now() + 10_000)) } },
       },
@@ -37,7 +37,7 @@ export async function benchIdle({ gib }: { gib: number }): Promise<boolean> {
   const cpuPercent = ((after.cpuSeconds - before.cpuSeconds) / (MINUTE_MS / 1000)) * 100;
   const rows = [
     ['RSS, MiB', verdict(before.rssMiB, LIMITS.rssMiB)],
-    ['share of a core', verdict(cpuPercent, LIMITS.cpuPercent, ' %')],
+    ['CPU, share of a core', verdict(cpuPercent, LIMITS.cpuPercent, ' %')],
     ['child processes', String(children.length)],
   ];
   console.log(table(['a minute after a backup', ''], rows));
@@ -46,7 +46,7 @@ export async function benchIdle({ gib }: { gib: number }): Promise<boolean> {
   return before.rssMiB <= LIMITS.rssMiB && cpuPercent <= LIMITS.cpuPercent && children.length === 0;
 }
 
-/** A cron expression with seconds, in UTC. */
+/** Returns a cron expression with seconds, in UTC. */
 function dailyAt(time: Date): string {
   return `${time.getUTCSeconds()} ${time.getUTCMinutes()} ${time.getUTCHours()} * * *`;
 }

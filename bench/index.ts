@@ -12,7 +12,7 @@ export interface IndexBenchOptions {
   readonly kinds?: readonly Kind[];
 }
 
-/** What the key index adds to a backup that builds it before it ends, against the backup without it, in turns. */
+/** Measures what building the key index adds to a backup. Backups with and without the index run alternately. */
 export async function benchIndex({ rounds, kinds = KINDS }: IndexBenchOptions): Promise<boolean> {
   const work = temporaryFolder('bench', benchFolder());
   const store = join(work, 'store');
@@ -34,7 +34,7 @@ export async function benchIndex({ rounds, kinds = KINDS }: IndexBenchOptions): 
         runs.push(await measureBackup({ endpoint, to: store, index }));
       }
       console.log(
-        `${kind}, round ${round} of ${rounds}: ${without.at(-1)!.seconds.toFixed(2)} s, with its index ${withIndex.at(-1)!.seconds.toFixed(2)} s`,
+        `${kind}, round ${round} of ${rounds}: ${without.at(-1)!.seconds.toFixed(2)} s, with the index ${withIndex.at(-1)!.seconds.toFixed(2)} s`,
       );
     }
     const plain = summarize(without.map((run) => run.seconds));
@@ -52,6 +52,6 @@ export async function benchIndex({ rounds, kinds = KINDS }: IndexBenchOptions): 
     ]);
   }
   removeFolder(work);
-  console.log(`\n${table(['database', 'backup s', 'index s', 'index : backup', 'peak RSS MiB', 'of the backup alone'], rows)}`);
+  console.log(`\n${table(['database', 'backup s', 'index s', 'index : backup', 'peak RSS MiB', 'RSS without index'], rows)}`);
   return kept;
 }

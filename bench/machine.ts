@@ -1,4 +1,4 @@
-/** How busy the machine is with other things: a freeze of one member takes twice as long beside somebody's compiler. */
+/** Measures the background load of the host. A member's pause takes twice as long next to a running compiler. */
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -6,11 +6,11 @@ import { processUsage } from './measure.ts';
 
 /** USER_HZ, as in measure.ts. */
 const TICKS_PER_SECOND = 100;
-/** Of all cores. What is measured idles at a few percent. */
+/** A share of all cores. The measured processes idle at a few percent. */
 const QUIET_SHARE = 0.2;
 const LOOK_MS = 2_000;
 
-/** Waits until the machine has had little to do for two seconds, and no longer than the limit: then it is measured as it is. */
+/** Waits until the host has been nearly idle for two seconds. After the timeout, the benchmark proceeds regardless. */
 export async function quiet(limitMs: number): Promise<void> {
   const until = performance.now() + limitMs;
   while (performance.now() < until) {
@@ -21,9 +21,10 @@ export async function quiet(limitMs: number): Promise<void> {
 }
 
 /**
- * Measures what others take of the machine until it is called again.
- * @param pids the processes that are part of what is measured, besides this one
- * @returns their share of all cores, 0 to 1, when it is told what else was part of it, in seconds of a core
+ * Starts to measure the CPU usage of other processes.
+ * @param pids the processes under measurement, besides this one
+ * @returns a function that returns the background load since the start, as a share of all cores from 0 to 1. Its
+ *   argument is any further CPU seconds that belong to the measurement.
  */
 export function others(pids: readonly number[]): (alsoOurs: number) => number {
   const ours = (): number => {
@@ -38,9 +39,9 @@ export function others(pids: readonly number[]): (alsoOurs: number) => number {
   };
 }
 
-/** Of all cores together, since the machine was started; what the host of a virtual machine gave to others counts as theirs. */
+/** Returns the busy time of all cores since boot. On a VM, steal time counts as background load. */
 function busySeconds(): number {
-  // user, nice, system, idle, iowait, irq, softirq, steal of proc(5)
+  // The fields are user, nice, system, idle, iowait, irq, softirq and steal; see proc(5).
   const [user = 0, nice = 0, system = 0, , , irq = 0, softirq = 0, steal = 0] = /^cpu +(.*)$/m
     .exec(readFileSync('/proc/stat', 'utf8'))![1]!
     .split(' ')

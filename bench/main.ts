@@ -1,4 +1,4 @@
-/** `npm run bench -- NAME`: see bench/README.md. */
+/** Implements `npm run bench -- NAME`. See bench/README.md. */
 import { parseArgs } from 'node:util';
 import { benchBackup } from './backup.ts';
 import { benchBuilding } from './building.ts';
@@ -23,33 +23,33 @@ import { makeWarden } from './warden.ts';
 
 const USAGE = `npm run bench -- NAME
 
-  backup [--rounds 5] [--gib 2]      time of a backup to disk and to S3 against doing it by hand
-    [--only disk|s3]                   to disk alone, or to S3 alone
-  rss [--sizes 0.1,0.5,2]            peak memory of a backup for each size, and for a sparse 8 GiB
+  backup [--rounds 5] [--gib 2]      time of a backup to disk and to S3 against the manual commands
+    [--only disk|s3]                   only to disk, or only to S3
+  rss [--sizes 0.1,0.5,2]            peak memory of a backup for each size, and for a sparse 8 GiB database
   idle [--gib 0.1]                   memory and CPU of a daemon that waits for its next backup
-  page [--gib 0.5]                   time and size of the status page, also while a backup runs
+  page [--gib 0.5]                   response time and size of the status page, also while a backup runs
     [--clusters 20] [--backups 500]    how many clusters it shows, and how many backups each has
-  fleet [--sizes 10,50,100]          memory, processor time and the latest backup of a daemon with so many clusters
-    [--recorded 10]                    how many of them also record their changes
-  watch [--clusters 300]             time and requests of a look at all clusters in one bucket
+  fleet [--sizes 10,50,100]          memory, CPU time and the latest backup start of a daemon with this many clusters
+    [--recorded 10]                    how many of them also record a change log
+  watch [--clusters 300]             duration and requests of one poll of all clusters in one bucket
     [--backups 20]                     how many backups each has
   verify [--rounds 5]                time of a verification at \`proved\` against \`etcdutl snapshot status\`, for three databases
-    [--kinds 'large values,churned']   for these alone, also of \`restore\` and \`proof\`: large values, small values, churned
-  restore [--rounds 5]               time of a restore against \`etcdutl snapshot restore\`, for the same, and from S3
-    [--only disk|s3]                   from a folder alone, or from S3 alone
-    [--keep]                           of the backups that the run before has kept, 2 to 3 GiB for each database
-  proof [--rounds 5]                 time of a backup with proof against \`etcdctl snapshot save\`, for the same
-  stall [--rounds 5] [--gib 0.6]     how long no member accepts a write, or renews a lease, during a proof against \`etcdctl endpoint hashkv --cluster\`
-  get [--rounds 5] [--gib 2]         one key out of a backup in S3
-  preview [--rounds 5]               what a restore would undo, at 200 000 objects
-  defrag [--rounds 5] [--gib 0.6]    how long no lease is renewed, no write accepted, while all members are defragmented, against \`etcdctl defrag --cluster\`
+    [--kinds 'large values,churned']   only these databases, also for \`restore\` and \`proof\`: large values, small values, churned
+  restore [--rounds 5]               time of a restore against \`etcdutl snapshot restore\`, for the same databases, and from S3
+    [--only disk|s3]                   only from a directory, or only from S3
+    [--keep]                           keep the backups for the next run and reuse kept ones, 2 to 3 GiB per database
+  proof [--rounds 5]                 time of a backup with proof against \`etcdctl snapshot save\`, for the same databases
+  stall [--rounds 5] [--gib 0.6]     longest gap in writes and lease renewals during a proof, against \`etcdctl endpoint hashkv --cluster\`
+  get [--rounds 5] [--gib 2]         time to read one key from a backup in S3
+  preview [--rounds 5]               time and memory of a restore preview with 200 000 objects
+  defrag [--rounds 5] [--gib 0.6]    longest gap in writes and lease renewals while all members are defragmented, against \`etcdctl defrag --cluster\`
   compaction [--rounds 5] [--millions 1]   the slowest write while a million revisions are compacted, against \`etcdctl compact --physical\`
-  sampling [--rounds 5] [--seconds 180]    what being watched costs the members
-  changes [--rounds 5] [--seconds 180]     revisions a second when a moment between backups is built; what recording costs
-    [--only building|recording]        one of both alone
-  index [--rounds 3]                 time and memory of the key index against the backup before it
+  sampling [--rounds 5] [--seconds 180]    CPU time that monitoring costs the members
+  changes [--rounds 5] [--seconds 180]     revisions per second of point-in-time recovery; cost of change log recording
+    [--only building|recording]        only one of the two parts
+  index [--rounds 3]                 time and memory of the key index against a backup without it
 
-The databases are made once and kept in the cache folder. A name ends with exit code 1 when a limit was not kept.`;
+The databases are created once and kept in the cache directory. A benchmark exits with code 1 if it misses a limit.`;
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,
@@ -97,7 +97,7 @@ const benches: Record<string, () => Promise<boolean>> = {
 function kindsOf(text: string): Kind[] {
   return text.split(',').map((name) => {
     const kind = KINDS.find((one) => one === name.trim());
-    if (kind === undefined) throw new Error(`--kinds: ${name} is none of ${KINDS.join(', ')}`);
+    if (kind === undefined) throw new Error(`--kinds: ${name} is not one of ${KINDS.join(', ')}`);
     return kind;
   });
 }

@@ -3,23 +3,23 @@ import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { guardProcess } from '../test/support/watchdog.ts';
 
-/** One run of a program, process start included. */
+/** One run of a command, including process startup. */
 export interface Run {
   readonly seconds: number;
-  /** User and system time. */
+  /** User plus system time. */
   readonly cpuSeconds: number;
-  /** VmHWM: the most memory that was resident at one time, in the process or in one that it has started. */
+  /** VmHWM: the peak resident memory of the process or of one of its children. */
   readonly peakRssMiB: number;
   readonly stdout: string;
 }
 
-/** How often /proc is read. The peak only grows, so nothing is missed but what a program takes in its last moments. */
+/** How often /proc is read. The peak only grows, so only allocations just before the exit can be missed. */
 const SAMPLE_MS = 10;
-/** USER_HZ, the unit of times in /proc/PID/stat, is 100 on every architecture of Linux that Node runs on. */
+/** USER_HZ, the unit of the times in /proc/PID/stat, is 100 on every Linux architecture that Node supports. */
 const TICKS_PER_SECOND = 100;
 const MIB = 1024 * 1024;
 
-/** @throws Error when the exit code is not 0 */
+/** @throws Error if the exit code is not 0 */
 export async function measure(command: string, args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<Run> {
   const started = performance.now();
   const child = spawn(command, args, {
@@ -42,19 +42,19 @@ export async function measure(command: string, args: readonly string[], env: Rea
   child.once('exit', () => (ended = performance.now()));
   const [code, signal] = (await once(child, 'close')) as [number | null, NodeJS.Signals | null];
   clearInterval(timer);
-  if (code !== 0) throw new Error(`${command} ${args.join(' ')} ended with ${code ?? signal}:\n${stdout}${stderr}`);
+  if (code !== 0) throw new Error(`${command} ${args.join(' ')} exited with ${code ?? signal}:\n${stdout}${stderr}`);
   return { seconds: (ended - started) / 1000, cpuSeconds: usage.cpuSeconds, peakRssMiB: Math.max(usage.peakRssMiB, peakOfJobs), stdout };
 }
 
-/** Undefined when the process is gone. */
+/** Returns undefined if the process has exited. */
 export function processUsage(pid: number): { cpuSeconds: number; peakRssMiB: number; rssMiB: number } | undefined {
   try {
     const status = readFileSync(`/proc/${pid}/status`, 'utf8');
     const peak = /^VmHWM:\s+(\d+)/m.exec(status)?.[1];
-    // A process that has ended and was not yet waited for has no memory any more.
+    // A zombie process has no memory.
     if (peak === undefined) return undefined;
     const kib = (field: string): number => Number(new RegExp(`^${field}:\\s+(\\d+)`, 'm').exec(status)?.[1] ?? 0) / 1024;
-    // Fields 14 and 15 of proc(5); the second may hold spaces and parentheses.
+    // Fields 14 and 15 of proc(5). Field 2, the name, may contain spaces and parentheses.
     const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ').pop()!.split(' ');
     return { cpuSeconds: (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND, peakRssMiB: kib('VmHWM'), rssMiB: kib('VmRSS') };
   } catch {
@@ -62,7 +62,7 @@ export function processUsage(pid: number): { cpuSeconds: number; peakRssMiB: num
   }
 }
 
-/** The processes that the process has started, directly; none when it is gone. */
+/** Returns the direct children of a process, or none if it has exited. */
 export function childrenOf(pid: number): number[] {
   try {
     return readdirSync(`/proc/${pid}/task`).flatMap((task) =>
@@ -73,7 +73,7 @@ export function childrenOf(pid: number): number[] {
   }
 }
 
-/** Everything that was written before is on the disk: no run pays for the one before. */
+/** Flushes all pending writes to disk, so that no run pays for the previous one. */
 export async function settle(): Promise<void> {
   await measure('sync', []);
 }
@@ -91,14 +91,14 @@ export function summarize(values: readonly number[]): Summary {
   return { median, min: sorted[0]!, max: sorted.at(-1)! };
 }
 
-/** A table as Markdown wants it, which people can read as well. */
+/** Formats a Markdown table that is also readable as plain text. */
 export function table(header: readonly string[], rows: readonly (readonly string[])[]): string {
   const widths = header.map((title, column) => Math.max(title.length, ...rows.map((row) => row[column]!.length)));
   const line = (cells: readonly string[]): string => `| ${cells.map((cell, column) => cell.padEnd(widths[column]!)).join(' | ')} |`;
   return [line(header), line(widths.map((width) => '-'.repeat(width))), ...rows.map(line)].join('\n');
 }
 
-/** A limit and whether it was kept, for the last column. */
+/** Formats a value with its limit and whether the limit was met. */
 export function verdict(value: number, limit: number | undefined, unit = ''): string {
   if (limit === undefined) return `${value.toFixed(2)}${unit}`;
   return `${value.toFixed(2)}${unit} ${value <= limit ? '<=' : '> OVER'} ${limit}${unit}`;

@@ -17,10 +17,13 @@ import { EXECUTABLE } from './warden.ts';
 
 const LIMITS = { ms: 50, kib: 60 };
 const REQUESTS = 100;
-/** Requests within a second get the same page. Three of four wait longer, so that the median is of new ones. */
+/**
+ * Requests within one second get the same cached page. Three of four requests wait longer, so that the median reflects
+ * newly rendered pages.
+ */
 const PAUSE_MS = 1_100;
 const HOURS_BETWEEN_BACKUPS = 4;
-/** On a busy machine, the first surveys and examinations of all clusters take minutes. */
+/** On a busy host, the first inventories and doctor runs of all clusters take minutes. */
 const START_MS = 600_000;
 const DAEMON_MS = 3 * START_MS;
 const REAL = 'real';
@@ -28,20 +31,20 @@ const REAL = 'real';
 export interface PageBenchOptions {
   readonly gib: number;
   readonly clusters: number;
-  /** Of each cluster. */
+  /** The number of backups per cluster. */
   readonly backups: number;
 }
 
 interface Series {
   readonly times: readonly number[];
-  /** The largest page. */
+  /** The size of the largest page. */
   readonly kib: number;
   /** How many pages showed a running backup. */
   readonly duringBackup: number;
   readonly rssMiB: number;
 }
 
-/** The status page of a daemon with many clusters, of which one has an etcd: at rest, and while it is backed up all the time. */
+/** Measures the status page of a daemon with many clusters, one of which has a real etcd: when idle, and during back-to-back backups. */
 export async function benchPage({ gib, clusters, backups }: PageBenchOptions): Promise<boolean> {
   const work = temporaryFolder('bench', benchFolder());
   await using cluster = await startWithDatabase(gib);
@@ -50,9 +53,9 @@ export async function benchPage({ gib, clusters, backups }: PageBenchOptions): P
   const others = Array.from({ length: clusters - 1 }, (_, index) => `closed-${index + 1}`);
   for (const name of [REAL, ...others]) fillStore(store, { name, clusterId, backups });
 
-  // The stored data is no database, so nothing may read it.
+  // The stored data is not a database, so no job may read it.
   const off = { schedule: 'off' };
-  // startDaemon would leave out the examinations, which the page shows too.
+  // startDaemon would disable the doctor runs, whose results the page also shows.
   const doctor = { schedule: '17 4 * * *' };
   const usual = { retention: { keepLast: backups }, index: { enabled: false }, verify: off, drill: off, doctor };
   const closed: Record<string, object> = {};
@@ -77,8 +80,8 @@ export async function benchPage({ gib, clusters, backups }: PageBenchOptions): P
   if (busy.duringBackup === 0) throw new Error('no backup ran during the requests');
 
   console.log(`${clusters} clusters with ${backups} backups each, ${REQUESTS} requests\n`);
-  const header = ['status page', 'median, ms', '95th percentile, ms', 'slowest, ms', 'after gzip, KiB', 'RSS of the daemon, MiB'];
-  console.log(table(header, [rowOf('at rest', atRest), rowOf(`a backup runs (${busy.duringBackup} of ${REQUESTS})`, busy)]));
+  const header = ['status page', 'median, ms', '95th percentile, ms', 'slowest, ms', 'after gzip, KiB', 'daemon RSS, MiB'];
+  console.log(table(header, [rowOf('idle', atRest), rowOf(`during a backup (${busy.duringBackup} of ${REQUESTS})`, busy)]));
   return [atRest, busy].every(
     ({ times, kib }) => summarize(times).median <= LIMITS.ms && percentile95(times) <= LIMITS.ms && kib <= LIMITS.kib,
   );
@@ -106,7 +109,7 @@ interface Wanted {
   readonly backups: number;
 }
 
-/** Whole manifests with a few bytes of data. */
+/** Writes complete manifests with a few bytes of data. */
 function fillStore(store: string, { name, clusterId, backups }: Wanted): void {
   const nowMs = Date.now();
   for (let index = 0; index < backups; index++) {
@@ -114,7 +117,7 @@ function fillStore(store: string, { name, clusterId, backups }: Wanted): void {
       cluster: name,
       clusterId,
       clusterIdAtEnd: clusterId,
-      // A young cluster is in its first terms. After a higher one, its next backup would begin a new history.
+      // A new cluster has a low raft term. After a backup with a higher term, its next backup would start a new history.
       raftTerm: '1',
       time: new Date(nowMs - index * HOURS_BETWEEN_BACKUPS * 3_600_000).toISOString(),
       stores: ['disk'],
@@ -124,7 +127,10 @@ function fillStore(store: string, { name, clusterId, backups }: Wanted): void {
   }
 }
 
-/** Keeps a port, so that no other program can answer there, and closes each connection at once. It ends with this process. */
+/**
+ * Occupies a port, so that no other process can respond there, and closes every connection immediately. The server
+ * stops with this process.
+ */
 async function closedEndpoint(): Promise<string> {
   const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -132,16 +138,16 @@ async function closedEndpoint(): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-/** The daemon has read all lists of backups, and has examined the clusters for the first time. */
+/** Waits until the daemon has listed all backups and has run the doctor once for every cluster. */
 async function untilAllShown(daemon: Daemon, clusters: number, backups: number): Promise<void> {
   let body = '';
   const count = (text: string): number => body.split(text).length - 1;
   await until(
     async () => {
       ({ body } = await daemon.get('/'));
-      return count(`<td>${backups}</td>`) === clusters && count('Last examined') === clusters;
+      return count(`<td>${backups}</td>`) === clusters && count('Last doctor run') === clusters;
     },
-    () => `${count(`<td>${backups}</td>`)} of ${clusters} clusters show their backups, ${count('Last examined')} are examined`,
+    () => `${count(`<td>${backups}</td>`)} of ${clusters} clusters show their backups, ${count('Last doctor run')} show a doctor run`,
     { timeoutMs: START_MS, everyMs: 1_000 },
   );
 }
@@ -152,12 +158,12 @@ async function requestPages(daemon: Daemon): Promise<Series> {
   for (let index = 0; index < REQUESTS; index++) {
     if (index % 4 !== 3) await delay(PAUSE_MS);
     const started = performance.now();
-    // As a browser does; fetch would hide the compressed size.
+    // Request the page as a browser does. fetch would hide the compressed size.
     const request = get(daemon.url, { agent: false, headers: { 'Accept-Encoding': 'gzip' }, signal: AbortSignal.timeout(30_000) });
     const [response] = (await once(request, 'response')) as [IncomingMessage];
     const body = await buffer(response);
     times.push(performance.now() - started);
-    if (response.statusCode !== 200) throw new Error(`the page answers ${response.statusCode}`);
+    if (response.statusCode !== 200) throw new Error(`the status page returned HTTP ${response.statusCode}`);
     largest = Math.max(largest, body.length);
     if (gunzipSync(body).includes('<progress')) duringBackup += 1;
   }

@@ -5,14 +5,14 @@ import { measure, type Run, settle, summarize, table, verdict } from './measure.
 import { EXECUTABLE, measureBackup } from './warden.ts';
 
 const LIMITS = { seconds: 20, rssMiB: 250 };
-/** More than any cluster changes between two backups. */
+/** This is more keys than any cluster changes between two backups. */
 const CHANGED = 4_000;
 
 interface Previewed {
   readonly compared: { readonly same: number; readonly with: { readonly kind: string; readonly sameHistory: boolean } };
 }
 
-/** `restore --preview` against the running cluster, and against the database of its member after it has stopped. */
+/** Measures `restore --preview` against the running cluster, and against the member's database after the member has stopped. */
 export async function benchPreview({ rounds }: { readonly rounds: number }): Promise<boolean> {
   const work = temporaryFolder('bench', benchFolder());
   const store = join(work, 'store');

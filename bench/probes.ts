@@ -1,46 +1,46 @@
-/** What clients feel of a cluster while something is done to it: writes and lease renewals through every member, without a pause. */
+/** Measures the impact of an operation on clients, by continuously writing and renewing a lease through every member. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { Client, credentials, Metadata, type ClientDuplexStream } from '@grpc/grpc-js';
 import type { Cluster } from '../test/support/cluster.ts';
 import type { Member } from '../test/support/member.ts';
 import { decode, encode, integer, messages, type Message } from '../test/support/wire.ts';
 
-/** Between two probes through the same member. */
+/** The pause between two probes through the same member. */
 const PAUSE_MS = 2;
-/** A probe that is not answered does not hold back the next: what a move of the leader swallows is answered by nobody for 7 s. */
+/** A pending probe delays the next one by at most this long. A request that is lost in a leadership transfer gets no response for 7 s. */
 const PATIENCE_MS = 25;
-/** Of one write; longer than any freeze that is measured, so that the probe itself ends nothing. */
+/** The timeout of one write. It exceeds any measured pause, so that the probe itself aborts nothing. */
 const PROBE_TIMEOUT_MS = 60_000;
-/** What is frozen comes back within this after the last answer. */
+/** Probing continues for this long after the operation, so that blocked requests can complete. */
 const AFTER_MS = 300;
 const LEASE_ID = 0x5741n;
-/** A client that knows all endpoints goes on to the next after this, and gives up after five of them, as etcdctl does after 5 s. */
+/** A client with all endpoints fails over after this timeout, and gives up after five attempts, as etcdctl does after 5 s. */
 const ATTEMPT_MS = 1_000;
 const ATTEMPTS = 5;
 
-/** Milliseconds, but for the counts. */
+/** All durations are in milliseconds. */
 export interface Felt {
-  /** No member accepted a write. */
+  /** The longest time in which no member accepted a write. */
   readonly write: number;
-  /** No member renewed a lease. */
+  /** The longest time in which no member renewed a lease. */
   readonly renewal: number;
-  /** By name: this member accepted no write. What an API server feels that talks to its own member only. */
+  /** The longest write gap of each member, by name. An API server that connects only to its local member experiences this gap. */
   readonly endpoints: ReadonlyMap<string, number>;
-  /** The longest that a single write took, the unanswered ones included. */
+  /** The latency of the slowest write, including writes that are still pending. */
   readonly slowestWrite: number;
-  /** Writes of clients that know all endpoints and were refused or unanswered by one after the other. */
+  /** How many writes of the clients with all endpoints failed or timed out on every attempt. */
   readonly clientErrors: number;
-  /** Single attempts of theirs that failed, or took longer than a second. */
+  /** How many single attempts of these clients failed or took longer than a second. */
   readonly failedAttempts: number;
   readonly clientWrites: number;
 }
 
-/** Grants the lease that the probes renew; once per cluster. */
+/** Grants the lease that the probes renew. Call it once per cluster. */
 export async function grantProbeLease(cluster: Cluster): Promise<void> {
   await cluster.members[0]!.rpc.call('etcdserverpb.Lease/LeaseGrant', encode([1, 3_600], [2, LEASE_ID]));
 }
 
-/** Runs it among the probes. `grantProbeLease` comes before. */
+/** Runs an operation while the probes are active. Call `grantProbeLease` first. */
 export async function feel<T>(cluster: Cluster, run: () => Promise<T>): Promise<{ felt: Felt; result: T }> {
   const stop = new AbortController();
   const writes = gapMeter();
@@ -83,7 +83,7 @@ interface GapMeter {
   longest(): number;
 }
 
-/** The longest time between two notes, the one that lasts yet included. */
+/** Measures the longest gap between two events, including the gap that is still open. */
 function gapMeter(): GapMeter {
   let last = performance.now();
   let longest = 0;
@@ -103,12 +103,12 @@ function gapMeter(): GapMeter {
 
 interface Slowest {
   begin(): void;
-  /** @returns to be called at the answer */
+  /** @returns a function to call when the response arrives */
   start(): () => void;
   longest(): number;
 }
 
-/** How long the longest of several things took that go on at the same time. */
+/** Tracks the longest duration among concurrent operations. */
 function slowest(): Slowest {
   const open = new Set<{ readonly started: number }>();
   let longest = 0;
@@ -126,7 +126,7 @@ function slowest(): Slowest {
   };
 }
 
-/** Writes to one member; what it refuses is no write. */
+/** Writes continuously to one member. A rejected write does not count. */
 async function write(member: Member, signal: AbortSignal, latencies: Slowest, accepted: () => void): Promise<void> {
   const put = encode([1, `/probe/${member.name}`], [2, 'x']);
   while (!signal.aborted) {
@@ -143,7 +143,7 @@ async function write(member: Member, signal: AbortSignal, latencies: Slowest, ac
   }
 }
 
-/** Renews over one stream, as clients do; a follower passes it on to the leader. A stream that ends is opened anew. */
+/** Renews the lease over one stream, as clients do. A follower forwards renewals to the leader. A closed stream is reopened. */
 async function keepAlive(endpoint: string, signal: AbortSignal, renewed: () => void): Promise<void> {
   const client = new Client(new URL(endpoint).host, credentials.createInsecure());
   const request = encode([1, LEASE_ID]);
@@ -152,7 +152,7 @@ async function keepAlive(endpoint: string, signal: AbortSignal, renewed: () => v
   function open(): ClientDuplexStream<Buffer, Message> {
     const opened = client.makeBidiStreamRequest('/etcdserverpb.Lease/LeaseKeepAlive', (bytes: Buffer) => bytes, decode, new Metadata());
     opened.on('data', (reply: Message) => {
-      // Without a time to live it says that the lease is gone; without a header it is no answer.
+      // A response without a TTL means that the lease has expired, and one without a header is not valid.
       if (integer(reply, 3) > 0n && messages(reply, 1).length > 0) renewed();
       answered();
     });
@@ -173,7 +173,7 @@ async function keepAlive(endpoint: string, signal: AbortSignal, renewed: () => v
   client.close();
 }
 
-/** One client that is given all endpoints and goes on to the next when one fails. */
+/** Simulates a client that has all endpoints and fails over to the next one after an error. */
 async function knowingAll(
   members: readonly Member[],
   first: number,

@@ -13,7 +13,7 @@ export interface ProofBenchOptions {
   readonly kinds?: readonly Kind[];
 }
 
-/** A backup to disk, looked through and compared with the member's HashKV, against `etcdctl snapshot save`, in turns. */
+/** Compares a backup to disk, scanned and checked against the member's HashKV, with `etcdctl snapshot save`. They run alternately. */
 export async function benchProof({ rounds, kinds = KINDS }: ProofBenchOptions): Promise<boolean> {
   const work = temporaryFolder('bench', benchFolder());
   const [store, plain] = [join(work, 'store'), join(work, 'plain.db')];
@@ -29,7 +29,7 @@ export async function benchProof({ rounds, kinds = KINDS }: ProofBenchOptions): 
     type Name = keyof typeof candidates;
     const names = Object.keys(candidates) as Name[];
     const runs: Record<Name, Run[]> = { 'backup with proof': [], 'etcdctl snapshot save': [] };
-    // The database comes from the page cache in every round, the first too.
+    // Warms the page cache, so that the first round reads the database from it like the others.
     await candidates['etcdctl snapshot save']();
     for (let round = 1; round <= rounds; round++) {
       for (const name of names) {

@@ -1,6 +1,6 @@
 /**
- * Writes to one member over one connection. The frames of HTTP/2 are made here: with Node's own client, 5 000 writes a second need
- * more than a whole core, which etcd and the daemon would lack.
+ * Writes to one member over one connection. The HTTP/2 frames are built here, because Node's own client needs more than
+ * a full core for 5 000 writes per second, which would starve etcd and the daemon.
  */
 import { connect, type Socket } from 'node:net';
 import { once } from 'node:events';
@@ -8,10 +8,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { decode, encode, integer, messages } from '../test/support/wire.ts';
 
 export interface Load {
-  /** Writes that etcd has confirmed. */
+  /** The number of writes that etcd acknowledged. */
   readonly writes: number;
   readonly seconds: number;
-  /** The clock when a revision was confirmed, oldest first, one every few milliseconds. */
+  /** The times at which revisions were acknowledged, oldest first, sampled every few milliseconds. */
   readonly marks: readonly Mark[];
 }
 
@@ -24,10 +24,10 @@ export interface LoadOptions {
   /** `http://HOST:PORT` */
   readonly endpoint: string;
   readonly seconds: number;
-  /** As many as etcd confirms when left out. */
+  /** By default, the load is as high as etcd can acknowledge. */
   readonly perSecond?: number;
   readonly valueBytes?: number;
-  /** Requests without an answer. 100 fit into the window of 64 KiB that a server begins with. */
+  /** The maximum number of pending requests. 100 fit into a server's initial window of 64 KiB. */
   readonly inFlight?: number;
 }
 
@@ -39,7 +39,7 @@ const FRAME = { data: 0, headers: 1, reset: 3, settings: 4, ping: 6, goAway: 7, 
 const [END_STREAM, ACK, END_HEADERS, PADDED] = [1, 1, 4, 8];
 const HEAD = 9;
 
-/** @throws Error when a write fails */
+/** @throws Error if a write fails */
 export async function putLoad({ endpoint, seconds, perSecond = Infinity, valueBytes = 250, inFlight = 100 }: LoadOptions): Promise<Load> {
   const { hostname, port, host } = new URL(endpoint);
   const socket = connect({ host: hostname, port: Number(port), noDelay: true });
@@ -53,9 +53,9 @@ export async function putLoad({ endpoint, seconds, perSecond = Infinity, valueBy
   readFrames(socket, (type, flags, stream, payload) => {
     if (type === FRAME.settings && (flags & ACK) === 0) socket.write(frame(FRAME.settings, ACK, 0));
     else if (type === FRAME.ping && (flags & ACK) === 0) socket.write(frame(FRAME.ping, ACK, 0, payload));
-    // A server that has answered before it saw the end of a request resets the stream without an error.
+    // A server that responds before it has seen the end of the request resets the stream without an error.
     else if (type === FRAME.goAway || (type === FRAME.reset && payload.readUInt32BE() !== 0))
-      failure ??= new Error(`etcd ended ${type === FRAME.reset ? 'a write' : 'the connection'}: ${payload.toString('hex')}`);
+      failure ??= new Error(`etcd aborted ${type === FRAME.reset ? 'a write' : 'the connection'}: ${payload.toString('hex')}`);
     else if (type === FRAME.data && payload.length > 5 && (flags & PADDED) === 0) {
       answered.add(stream);
       const now = Date.now();
@@ -63,7 +63,7 @@ export async function putLoad({ endpoint, seconds, perSecond = Infinity, valueBy
       markedMs = now;
       marks.push({ timeMs: now, revision: Number(integer(messages(decode(payload.subarray(5)), 1)[0]!, 3)) });
     } else if (type === FRAME.headers && (flags & END_STREAM) !== 0) {
-      // An error has no message before its trailers.
+      // An error response has no message before its trailers.
       if (!answered.delete(stream)) failure ??= new Error(`write ${sent} failed: ${payload.toString('latin1')}`);
       confirmed += 1;
     }
@@ -118,14 +118,14 @@ function frame(type: number, flags: number, stream: number, ...payload: readonly
   return Buffer.concat([head, ...payload]);
 }
 
-/** For all answers of a run: no other update is needed. */
+/** Opens the flow-control window wide enough for all responses of a run, so that no further update is needed. */
 function wideWindow(): Buffer {
   const more = Buffer.alloc(4);
   more.writeUInt32BE(2 ** 31 - 1 - 65_535);
   return frame(FRAME.windowUpdate, 0, 0, more);
 }
 
-/** RFC 7541: indexed fields, and literals without indexing. */
+/** Encodes the headers as indexed fields and literals without indexing (RFC 7541). */
 function headerBlock(host: string): Buffer {
   const text = (value: string): Buffer => Buffer.concat([Buffer.of(value.length), Buffer.from(value)]);
   return Buffer.concat([

@@ -1,4 +1,7 @@
-/** `changes`, the part that records them: what it costs while etcd is written to, and how soon a write is in the store. */
+/**
+ * The recording part of the `changes` benchmark: measures the cost of change log recording under write load, and how
+ * soon a write reaches the store.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,22 +17,22 @@ import { type Load, type Mark, putLoad } from './put-load.ts';
 import { EXECUTABLE } from './warden.ts';
 
 const PER_SECOND = 5_000;
-/** `changes.every`, its default. */
+/** The default of `changes.every`. */
 const EVERY_S = 20;
 const LIMITS = { corePercent: 20, lagSeconds: EVERY_S + 5, slowerPercent: 3, growthMiB: 20 };
-/** Of each contestant without a limit of writes. */
+/** How long each candidate runs without a write rate limit. */
 const FREE_SECONDS = 15;
-/** Few enough that etcd waits for its disk and not for a processor, which it shares with the daemon here. */
+/** This is low enough that etcd waits for its disk rather than for the CPU, which it shares with the daemon here. */
 const IN_FLIGHT = 8;
 const LOOK_MS = 500;
 
 export interface RecordingBenchOptions {
   readonly rounds: number;
-  /** Of the steady writes. */
+  /** The duration of the steady write load. */
   readonly seconds: number;
 }
 
-/** @returns whether the limits were kept */
+/** @returns whether all limits were met */
 export async function benchRecording({ rounds, seconds }: RecordingBenchOptions): Promise<boolean> {
   const work = temporaryFolder('bench-recording', benchFolder());
   mkdirSync(join(work, 'store'));
@@ -45,24 +48,24 @@ export async function benchRecording({ rounds, seconds }: RecordingBenchOptions)
     const free = await inTurns(cluster, work, rounds);
     const slower = (1 - free.recorded.perSecond / free.alone.perSecond) * 100;
     console.log(
-      `\n${seconds} s with ${PER_SECOND} writes a second, then ${rounds} rounds of ${FREE_SECONDS} s with as many as etcd takes\n`,
+      `\n${seconds} s at ${PER_SECOND} writes per second, then ${rounds} rounds of ${FREE_SECONDS} s at etcd's maximum write rate\n`,
     );
     console.log(
       table(
-        ['recording', 'figure'],
+        ['recording', 'value'],
         [
-          ['writes a second', steady.perSecond.toFixed(0)],
-          ['processor time of the daemon, of one core', verdict(steady.corePercent, LIMITS.corePercent, ' %')],
-          ['growth of its memory after the first half', verdict(steady.growthMiB, LIMITS.growthMiB, ' MiB')],
-          ['its memory at the end', `${steady.rssMiB.toFixed(0)} MiB`],
-          ['longest time until a write was in the store', verdict(steady.lagSeconds, LIMITS.lagSeconds, ' s')],
+          ['writes per second', steady.perSecond.toFixed(0)],
+          ['daemon CPU, share of a core', verdict(steady.corePercent, LIMITS.corePercent, ' %')],
+          ['daemon memory growth in the second half', verdict(steady.growthMiB, LIMITS.growthMiB, ' MiB')],
+          ['daemon memory at the end', `${steady.rssMiB.toFixed(0)} MiB`],
+          ['longest time until a write reached the store', verdict(steady.lagSeconds, LIMITS.lagSeconds, ' s')],
           [
-            "etcd's writes a second alone, recorded, and beside `etcdctl watch`",
+            "etcd's writes per second: alone, with recording, with `etcdctl watch`",
             [free.alone, free.recorded, free.watched].map(({ perSecond }) => perSecond.toFixed(0)).join(', '),
           ],
-          ['fewer when recorded', verdict(slower, LIMITS.slowerPercent, ' %')],
-          ["more of etcd's processor time for a write", percentMore(free.recorded.cpu, free.alone.cpu)],
-          ['the same beside `etcdctl watch`', percentMore(free.watched.cpu, free.alone.cpu)],
+          ['throughput loss with recording', verdict(slower, LIMITS.slowerPercent, ' %')],
+          ['extra etcd CPU time per write with recording', percentMore(free.recorded.cpu, free.alone.cpu)],
+          ['extra etcd CPU time per write with `etcdctl watch`', percentMore(free.watched.cpu, free.alone.cpu)],
         ],
       ),
     );
@@ -112,21 +115,21 @@ async function steadily(cluster: Cluster, work: string, seconds: number): Promis
   };
 }
 
-/** A segment's first change has waited longest. */
+/** The first change in a segment has waited the longest. */
 function writtenMs(marks: readonly Mark[], revision: number): number {
   return marks.find((mark) => mark.revision >= revision)?.timeMs ?? Infinity;
 }
 
 const CONTESTANTS = ['alone', 'recorded', 'watched'] as const;
 
-/** Medians. */
+/** Both values are medians. */
 interface Free {
   readonly perSecond: number;
-  /** Of etcd for each write, seconds. */
+  /** etcd's CPU seconds per write. */
   readonly cpu: number;
 }
 
-/** `watched`: etcd sends all changes to `etcdctl`, which shows what it spends on any watch. */
+/** With `watched`, etcd streams all changes to `etcdctl`, which shows what any watch costs. */
 async function inTurns(cluster: Cluster, work: string, rounds: number): Promise<Record<(typeof CONTESTANTS)[number], Free>> {
   const found = { alone: [] as Free[], recorded: [] as Free[], watched: [] as Free[] };
   const [member] = cluster.members;
@@ -141,7 +144,7 @@ async function inTurns(cluster: Cluster, work: string, rounds: number): Promise<
       found[name].push({ perSecond: writes / seconds, cpu: (etcdSeconds() - before) / writes });
       watch?.kill();
       await daemon.stop();
-      console.log(`round ${round + 1} of ${rounds}, ${name}: ${(writes / seconds).toFixed(0)} writes a second`);
+      console.log(`round ${round + 1} of ${rounds}, ${name}: ${(writes / seconds).toFixed(0)} writes per second`);
     }
   }
   const median = (runs: readonly Free[]): Free => ({
@@ -161,7 +164,7 @@ function percentMore(value: number, than: number): string {
   return `${((value / than - 1) * 100).toFixed(1)} %`;
 }
 
-/** Resolves when it records, after the backup that the changes need. */
+/** Starts a daemon. If it records, resolves once recording has started, after the backup that the change log requires. */
 async function record(cluster: Cluster, work: string, recorded: boolean): Promise<Daemon> {
   const daemon = await startDaemon(
     {
@@ -184,7 +187,7 @@ async function record(cluster: Cluster, work: string, recorded: boolean): Promis
     if (recorded)
       await until(
         () => firstRevisions(work).some((first) => !known.has(first)),
-        () => `nothing is recorded:\n${daemon.output()}`,
+        () => `the daemon has not recorded any change:\n${daemon.output()}`,
         { timeoutMs: 120_000 },
       );
     return daemon;
@@ -194,7 +197,7 @@ async function record(cluster: Cluster, work: string, recorded: boolean): Promis
   }
 }
 
-/** Of the segments in the store. */
+/** Lists the first revision of each segment in the store. */
 function firstRevisions(work: string): number[] {
   return readdirSync(join(work, 'store'), { recursive: true, encoding: 'utf8' }).flatMap((key) => {
     const segment = parseSegmentKey(key);
@@ -202,7 +205,7 @@ function firstRevisions(work: string): number[] {
   });
 }
 
-/** Of the daemon and its jobs. */
+/** Returns the total usage of the daemon and its jobs. */
 function usageOf({ pid }: Daemon): { readonly cpuSeconds: number; readonly rssMiB: number } {
   const all = [pid, ...childrenOf(pid)].flatMap((one) => processUsage(one) ?? []);
   return {

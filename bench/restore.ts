@@ -12,27 +12,28 @@ const LIMITS = { toTool: 1.0, rewritingToTool: 1.6, fromS3ToChain: 0.6, rssMiB: 
 
 const FROM_S3: Kind = 'large values';
 
-/** A restore asks them whether a member runs there, so they are addresses of this machine. */
+/** A restore probes these addresses for a running member, so they are loopback addresses. */
 const THREE = ['m1=http://127.0.0.2:2380', 'm2=http://127.0.0.3:2380', 'm3=http://127.0.0.4:2380'].join(',');
 
 export interface RestoreBenchOptions {
   readonly rounds: number;
   readonly kinds?: readonly Kind[];
-  /** Only from a folder, or only from S3 (which the large values alone are restored from). */
+  /** Restores only from a local directory, or only from S3. Only the database with large values is restored from S3. */
   readonly only?: 'disk' | 's3' | undefined;
-  /** Takes the backups that an earlier run with it has left, and leaves its own. */
+  /** Reuses the backups that an earlier run with this option kept, and keeps the backups of this run. */
   readonly keep?: boolean | undefined;
 }
 
-/** What is restored: a store with one backup, and the snapshot that `etcdctl` takes of the same database. */
+/** The inputs of a restore: a store with one backup, and an `etcdctl` snapshot of the same database. */
 interface Restored {
   readonly store: string;
   readonly plain: string;
 }
 
 /**
- * A compressed backup, proved in the same pass, to a directory that etcd starts on, by the native builder: copied, and written anew; against `etcdutl snapshot
- * restore` of the plain file, in turns. From S3 against download, decompression and etcdutl.
+ * Restores a compressed backup to a data directory with the native builder, both by copying and by rewriting the
+ * database, and proves it in the same pass. This alternates with `etcdutl snapshot restore` of the uncompressed file. A
+ * restore from S3 is compared with download, decompression and etcdutl.
  */
 export async function benchRestore({ rounds, kinds = KINDS, only, keep = false }: RestoreBenchOptions): Promise<boolean> {
   const work = temporaryFolder('bench', benchFolder());
@@ -77,7 +78,7 @@ async function restored(kind: Kind, folder: string): Promise<Restored> {
 
 interface Contestant {
   readonly name: string;
-  /** Of its median to that of the first one; absent for that. */
+  /** The limit for the ratio of this median to that of the first candidate, which has no limit. */
   readonly limit?: number;
   readonly run: () => Promise<Run>;
 }
@@ -88,7 +89,7 @@ interface Turns {
   readonly rows: string[][];
 }
 
-/** @returns whether all limits were kept */
+/** @returns whether all limits were met */
 async function takeTurns(kind: string, contestants: readonly Contestant[], { rounds, out, rows }: Turns): Promise<boolean> {
   const runs = contestants.map((): Run[] => []);
   for (let round = 1; round <= rounds; round++) {
@@ -170,7 +171,7 @@ async function fromS3(work: string, { store, rounds, out, rows }: Turns & { read
     { rounds, out, rows },
   );
 
-  // Three members on this machine, through a proxy that counts what is fetched.
+  // Restore three members on this host, through a proxy that counts the downloaded bytes.
   await using proxy = await startS3FaultProxy(gateway.endpoint);
   mkdirSync(out);
   const flags = ['--initial-cluster', THREE, '--member', 'all', '--data-dir', join(out, '{member}')];
@@ -181,7 +182,7 @@ async function fromS3(work: string, { store, rounds, out, rows }: Turns & { read
     return sum + (from === undefined ? stored : Number(to) - Number(from) + 1);
   }, 0);
   console.log(
-    `\nthree members from S3: ${run.seconds.toFixed(2)} s, the backup of ${(stored / MIB).toFixed(0)} MiB read ${verdict(fetched / stored, LIMITS.readings)} times, ${(bytesUnder(out) / MIB).toFixed(0)} MiB made`,
+    `\nthree members from S3: ${run.seconds.toFixed(2)} s, the ${(stored / MIB).toFixed(0)} MiB backup was read ${verdict(fetched / stored, LIMITS.readings)} times, ${(bytesUnder(out) / MIB).toFixed(0)} MiB written`,
   );
   removeFolder(out);
   return kept && fetched / stored <= LIMITS.readings;

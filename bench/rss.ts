@@ -8,13 +8,13 @@ import { benchFolder, startWithDatabase } from './databases.ts';
 import { table, verdict } from './measure.ts';
 import { measureBackup } from './warden.ts';
 
-/** MiB, for every size. */
+/** The same limit applies to every database size. */
 const LIMIT_MIB = 200;
-/** The sparse 8 GiB against the 2 GiB of the same kind: memory is flat. */
+/** The limit for the sparse 8 GiB database relative to the 2 GiB one. Memory must not grow with the database size. */
 const GROWTH_LIMIT = 1.1;
 const SPARSE_GIB = 8;
 
-/** Peak RSS of a backup job for each size, store and encryption. */
+/** Measures the peak RSS of a backup job for each size, store and encryption. */
 export async function benchRss({ sizes }: { sizes: readonly number[] }): Promise<boolean> {
   const work = temporaryFolder('bench', benchFolder());
   await using gateway = await startGateway({ dataRoot: work, keepAlive: true });

@@ -10,23 +10,27 @@ import { removeFolder, temporaryFolder } from '../test/support/watchdog.ts';
 import { processUsage, summarize, table, verdict } from './measure.ts';
 import { EXECUTABLE } from './warden.ts';
 
-/** What all members together may spend on being watched, of one core. */
+/** The CPU that monitoring may cost all members together, in percent of one core. */
 const LIMIT_PERCENT = 0.1;
-/** How often the daemon does each by itself, and here, so that its cost stands out of what members do anyway. A second each. */
+/**
+ * Rates per second: the daemon's usual rate, and the rate in this benchmark, which is high enough to stand out from the
+ * members' own load.
+ */
 const OBSERVATIONS = { usual: 1 / 60, here: 5 };
 const LOOKS = { usual: 1 / 600, here: 0.5 };
-/** Elections, the first survey of the stores. */
+/** The warm-up covers leader election and the first inventory of the stores. */
 const WARM_UP_MS = 15_000;
 
 export interface SamplingBenchOptions {
   readonly rounds: number;
-  /** Of each contestant in each round. */
+  /** The duration of each candidate in each round. */
   readonly seconds: number;
 }
 
 /**
- * Processor time of three members, in turns: left alone; observed, and looked at by maintenance, far more often than usual, which gives what one
- * costs; and beside the real daemon. What the daemon costs by itself is too little to be told from chance.
+ * Measures the CPU time of three members under alternating conditions: alone; probed or checked by maintenance far more
+ * often than usual, which yields the cost of one probe or check; and with the real daemon. The daemon's actual cost is
+ * too small to distinguish from noise.
  */
 export async function benchSampling({ rounds, seconds }: SamplingBenchOptions): Promise<boolean> {
   const work = temporaryFolder('bench-sampling');
@@ -34,19 +38,19 @@ export async function benchSampling({ rounds, seconds }: SamplingBenchOptions): 
   await cluster.fill({ keys: 20_000, valueBytes: 1_000 });
   const subject = product({ folder: work, cluster });
   const contestants: Record<string, () => Promise<number>> = {
-    'left alone': () => percentDuring(cluster, () => delay(seconds * 1000)),
-    'left alone again': () => percentDuring(cluster, () => delay(seconds * 1000)),
-    [`observed ${OBSERVATIONS.here} times a second`]: () =>
+    baseline: () => percentDuring(cluster, () => delay(seconds * 1000)),
+    'baseline, repeated': () => percentDuring(cluster, () => delay(seconds * 1000)),
+    [`probed ${OBSERVATIONS.here} times per second`]: () =>
       percentDuring(cluster, () => repeat(OBSERVATIONS.here, seconds, () => lookAtCluster(cluster.access()))),
-    [`looked at by maintenance every ${1 / LOOKS.here} s`]: () =>
+    [`checked by maintenance every ${1 / LOOKS.here} s`]: () =>
       percentDuring(cluster, () =>
         repeat(LOOKS.here, seconds, async () => {
           const { outcome } = await maintain({ cluster: 'main', work: { kind: 'routine' }, elected: false }, subject.context());
-          // Anything else than looking would be measured too.
-          if (outcome !== 'nothing') throw new Error(`there was something to be done: ${outcome}`);
+          // Any maintenance work beyond the check would distort the measurement.
+          if (outcome !== 'nothing') throw new Error(`maintenance unexpectedly had work to do: ${outcome}`);
         }),
       ),
-    'beside the daemon': () => besideDaemon(cluster, seconds),
+    'with the daemon': () => besideDaemon(cluster, seconds),
   };
   const found: Record<string, number[]> = {};
   for (let round = 0; round < rounds; round++) {
@@ -60,10 +64,10 @@ export async function benchSampling({ rounds, seconds }: SamplingBenchOptions): 
   const look = (looked - alone) / LOOKS.here;
   const cost = observation * OBSERVATIONS.usual + look * LOOKS.usual;
   const percent = (value: number): string => `${value.toFixed(3)} %`;
-  console.log(`${seconds} s each, ${rounds} rounds in turns, three members of 3.6\n`);
+  console.log(`${seconds} s each, ${rounds} alternating rounds, three etcd 3.6 members\n`);
   console.log(
     table(
-      ['processor time of all members, of one core', 'median', 'min', 'max'],
+      ['CPU of all members, share of a core', 'median', 'min', 'max'],
       Object.entries(found).map(([name, values]) => {
         const { median, min, max } = summarize(values);
         return [name, percent(median), percent(min), percent(max)];
@@ -74,18 +78,21 @@ export async function benchSampling({ rounds, seconds }: SamplingBenchOptions): 
     `\n${table(
       ['', ''],
       [
-        ['one observation, ms of a core', (observation * 10).toFixed(1)],
-        ['one look by maintenance, ms of a core', (look * 10).toFixed(1)],
-        ['an observation a minute and a look every ten', verdict(cost, LIMIT_PERCENT, ' %')],
-        ['beside the daemon, over left alone', percent(daemon - alone)],
-        ['left alone again, over left alone: what chance does', percent(second - first)],
+        ['one probe, CPU ms', (observation * 10).toFixed(1)],
+        ['one maintenance check, CPU ms', (look * 10).toFixed(1)],
+        ['a probe every minute and a check every ten minutes', verdict(cost, LIMIT_PERCENT, ' %')],
+        ['with the daemon, minus baseline', percent(daemon - alone)],
+        ['noise: repeated baseline, minus baseline', percent(second - first)],
       ],
     )}`,
   );
   return cost <= LIMIT_PERCENT;
 }
 
-/** So many times a second, for so long. @throws Error when the machine cannot keep up: the cost of one would be wrong */
+/**
+ * Calls a function at a fixed rate for the given time.
+ * @throws Error if the host cannot keep up, because the cost per call would be wrong
+ */
 async function repeat(perSecond: number, seconds: number, once: () => Promise<unknown>): Promise<void> {
   const started = performance.now();
   const times = Math.round(perSecond * seconds);
@@ -94,7 +101,7 @@ async function repeat(perSecond: number, seconds: number, once: () => Promise<un
     await once();
   }
   const late = (performance.now() - started) / 1000 - seconds;
-  if (late > seconds / 10) throw new Error(`${times} times took ${late.toFixed(1)} s longer than ${seconds} s`);
+  if (late > seconds / 10) throw new Error(`${times} calls took ${late.toFixed(1)} s longer than ${seconds} s`);
   await delay(Math.max(0, -late * 1000));
 }
 
@@ -103,7 +110,7 @@ async function besideDaemon(cluster: Cluster, seconds: number): Promise<number> 
   mkdirSync(join(work, 'store'), { mode: 0o700 });
   await using daemon = await startDaemon(
     {
-      // A backup is no sampling: none falls into the measurement.
+      // A backup is not part of sampling, so none is scheduled during the measurement.
       clusters: { bench: { endpoints: cluster.endpoints, backup: { schedule: '0 0 1 1 *' } } },
       stores: { disk: { type: 'local', path: join(work, 'store') } },
     },
@@ -116,7 +123,7 @@ async function besideDaemon(cluster: Cluster, seconds: number): Promise<number> 
   return percent;
 }
 
-/** Of all members together, in percent of one core. */
+/** Returns the CPU usage of all members together, in percent of one core. */
 async function percentDuring(cluster: Cluster, run: () => Promise<unknown>): Promise<number> {
   const spent = (): number => cluster.members.reduce((sum, { pid }) => sum + processUsage(pid)!.cpuSeconds, 0);
   const started = performance.now();

@@ -9,7 +9,7 @@ import { startCluster, type Cluster } from '../test/support/cluster.ts';
 import { summarize, table, verdict } from './measure.ts';
 import { feel, grantProbeLease, type Felt } from './probes.ts';
 
-/** What the README promises, seconds: nobody accepts a write, or renews a lease, for no longer than this. */
+/** The longest gap in writes or lease renewals that the README promises, in seconds. */
 const LIMIT = 0.25;
 const VALUE_BYTES = 10 * 1024;
 const GIB = 1024 ** 3;
@@ -19,7 +19,7 @@ export interface StallBenchOptions {
   readonly gib: number;
 }
 
-/** Writes and lease renewals through each of three members while they are asked for their hash: by us, and by etcdctl. */
+/** Writes and renews a lease through each of three members while etcd-warden or etcdctl calls HashKV. */
 export async function benchStall({ rounds, gib }: StallBenchOptions): Promise<boolean> {
   await using cluster = await startCluster({ minor: '3.6', members: 3, quotaBackendBytes: 16 * GIB });
   const keys = Math.round((gib * GIB) / (3 * 4096));
@@ -27,9 +27,9 @@ export async function benchStall({ rounds, gib }: StallBenchOptions): Promise<bo
   await grantProbeLease(cluster);
   const { dbSizeInUse } = await cluster.members[0]!.status();
   const contestants: Record<string, () => Promise<unknown>> = {
-    'nobody is asked': () => delay(1_000),
+    'no HashKV': () => delay(1_000),
     'etcd-warden, one follower': () => ask(cluster, keys, 'follower'),
-    'etcd-warden, everybody in turn': () => ask(cluster, keys, 'all'),
+    'etcd-warden, all members in turn': () => ask(cluster, keys, 'all'),
     'etcdctl endpoint hashkv --cluster': () => cluster.etcdctl(['endpoint', 'hashkv', '--cluster']),
   };
   const found: Record<string, Gaps[]> = {};
@@ -38,10 +38,10 @@ export async function benchStall({ rounds, gib }: StallBenchOptions): Promise<bo
   }
   const longest = (gaps: readonly Gaps[], what: keyof Gaps): number => Math.max(...gaps.map((one) => one[what])) / 1000;
   const seconds = (value: number): string => value.toFixed(3);
-  console.log(`${(dbSizeInUse / GIB).toFixed(2)} GiB in use, three members of 3.6 on one machine, ${rounds} rounds in turns\n`);
+  console.log(`${(dbSizeInUse / GIB).toFixed(2)} GiB in use, three etcd 3.6 members on one host, ${rounds} alternating rounds\n`);
   console.log(
     table(
-      ['', 'no write, longest s', 'median s', 'no renewal, longest s', 'median s', 'one endpoint without a write, longest s'],
+      ['', 'write gap, longest s', 'median s', 'renewal gap, longest s', 'median s', 'write gap on one endpoint, longest s'],
       Object.entries(found).map(([name, gaps]) => [
         name,
         seconds(longest(gaps, 'write')),
@@ -58,7 +58,7 @@ export async function benchStall({ rounds, gib }: StallBenchOptions): Promise<bo
   return worst <= LIMIT;
 }
 
-/** As a backup asks. */
+/** Requests hashes the way a backup does. */
 async function ask(cluster: Cluster, keys: number, members: 'follower' | 'all'): Promise<void> {
   const access = cluster.access();
   const statuses = await Promise.all(cluster.members.map(({ endpoint, name }) => statusOf(cluster, endpoint, name)));
@@ -90,11 +90,11 @@ async function statusOf(cluster: Cluster, endpoint: string, name: string): Promi
   }
 }
 
-/** Milliseconds. */
+/** All values are in milliseconds. */
 interface Gaps {
   readonly write: number;
   readonly renewal: number;
-  /** One member, whichever it was, accepted no write. */
+  /** The longest write gap of any single member. */
   readonly endpoint: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Streams a snapshot into a file as a backup does: hashed, compressed and synced. It looks at no record, asks for no proof and
- * publishes nothing, so the difference to a backup is what that costs.
+ * Streams a snapshot into a file as a backup does: hashed, compressed and synced. It inspects no records, requests no
+ * proof and publishes nothing, so the difference from a backup is the cost of those steps.
  */
 import { clientOf, load } from './compiled.ts';
 

@@ -13,7 +13,10 @@ export interface VerifyBenchOptions {
   readonly kinds?: readonly Kind[];
 }
 
-/** A stored compressed backup verified at `proved`, no member asked, against `etcdutl snapshot status` on the plain file, which proves less, in turns. */
+/**
+ * Compares the verification of a compressed backup at level `proved`, without querying a member, with `etcdutl snapshot
+ * status` on the uncompressed file, which verifies less. They run alternately.
+ */
 export async function benchVerify({ rounds, kinds = KINDS }: VerifyBenchOptions): Promise<boolean> {
   const etcdutl = program('etcdutl', '3.6');
   const rows: string[][] = [];
@@ -30,7 +33,7 @@ export async function benchVerify({ rounds, kinds = KINDS }: VerifyBenchOptions)
     }
     const ours: Run[] = [];
     const theirs: Run[] = [];
-    // Both read from the page cache, in the first round too.
+    // Warms the page cache, so that both tools read from it in the first round too.
     await measure('dd', [`if=${plain}`, 'of=/dev/null', 'bs=1M', 'status=none']);
     for (let round = 1; round <= rounds; round++) {
       theirs.push(await measure(etcdutl, ['snapshot', 'status', plain]));
@@ -64,7 +67,7 @@ export async function benchVerify({ rounds, kinds = KINDS }: VerifyBenchOptions)
   return kept;
 }
 
-/** From the start of the process to its end. A proof that no member gave does not count as a failure here: all that needs none is done. */
+/** Measures from process start to exit. A missing proof from a member is not a failure here, because all other checks still run. */
 function verify(store: string): Promise<Run> {
   return measure(EXECUTABLE, ['verify', '--latest', '--level', 'proved', '--to', store, '--json', '--quiet']);
 }

@@ -6,7 +6,7 @@ import { makeExecutable } from '../tools/package/executable.ts';
 import { benchFolder } from './databases.ts';
 import { measure, type Run } from './measure.ts';
 
-/** The program of the Debian package. */
+/** The executable that the Debian package installs. */
 export const EXECUTABLE = join(benchFolder(), 'etcd-warden');
 
 export async function makeWarden(): Promise<void> {
@@ -17,29 +17,29 @@ export async function makeWarden(): Promise<void> {
 
 export interface BackupOptions {
   readonly endpoint: string;
-  /** A folder, or s3://bucket/prefix. */
+  /** A directory, or s3://bucket/prefix. */
   readonly to: string;
   readonly gateway?: Gateway;
   /** An age recipient. */
   readonly recipient?: string;
-  /** With the key index, which follows the backup. */
+  /** Also builds the key index after the backup. */
   readonly index?: boolean;
 }
 
-/** One `etcd-warden backup`, from the start of the process to its end. */
+/** Measures one `etcd-warden backup`, from process start to exit. */
 export async function measureBackup({ endpoint, to, gateway, recipient, index = false }: BackupOptions): Promise<Run> {
-  // A state folder of its own: another one may know backups that the store has lost since.
+  // Use a fresh state directory. An older one may list backups that have since been deleted from the store.
   const state = temporaryFolder('bench-state', benchFolder());
   const flags = ['--endpoints', endpoint, '--to', to, '--state-dir', state, '--json', '--quiet'];
   if (gateway !== undefined) flags.push('--s3-endpoint', gateway.endpoint, '--s3-region', gateway.region);
   if (recipient !== undefined) flags.push('--recipients', recipient);
   if (!index) flags.push('--no-index');
-  // On a slow machine, a member with 2 million records would be asked for no proof.
+  // On a slow host, the proof would otherwise be skipped for a member with 2 million records.
   flags.push('--proof-max-stall', '1m');
   const run = await measure(EXECUTABLE, ['backup', ...flags], gateway === undefined ? {} : awsEnvironment(gateway));
   removeFolder(state);
   const { outcome } = JSON.parse(run.stdout) as { outcome: string };
-  if (outcome !== 'complete') throw new Error(`the backup is ${outcome}:\n${run.stdout}`);
+  if (outcome !== 'complete') throw new Error(`the backup outcome is ${outcome}:\n${run.stdout}`);
   return run;
 }
 

@@ -18,11 +18,14 @@ const SILENT: Logger = { debug: NONE, info: NONE, warn: NONE, error: NONE, child
 
 export interface WatchBenchOptions {
   readonly clusters: number;
-  /** Of each cluster. */
+  /** The number of backups per cluster. */
   readonly backups: number;
 }
 
-/** What a look at all clusters in a bucket costs: the first one, one after a few new backups, and one after a new backup of each. */
+/**
+ * Measures the cost of polling all clusters in a bucket: the first poll, a poll after a few new backups, and a poll
+ * after a new backup of every cluster.
+ */
 export async function benchWatch({ clusters, backups }: WatchBenchOptions): Promise<boolean> {
   const folder = temporaryFolder('bench', benchFolder());
   await using gateway = await startGateway({ dataRoot: benchFolder() });
@@ -68,17 +71,17 @@ export async function benchWatch({ clusters, backups }: WatchBenchOptions): Prom
     };
   }
 
-  const begun = await look('the first one', false);
+  const begun = await look('first poll', false);
   const calm = await look('nothing has changed');
   for (const name of names.slice(0, 10)) copyAs(first, name, [Date.now()], bucket);
   const usual = await look('10 clusters have a new backup');
   for (const name of names) copyAs(first, name, [Date.now()], bucket);
   const busy = await look('each cluster has a new backup', false);
   removeFolder(folder);
-  console.log(`${clusters} clusters with ${backups} backups each, in one bucket of VersityGW\n`);
+  console.log(`${clusters} clusters with ${backups} backups each, in one VersityGW bucket\n`);
   console.log(
     table(
-      ['look', 'time, s', 'lists', 'reads'],
+      ['poll', 'time, s', 'lists', 'reads'],
       [begun, calm, usual, busy].map(({ row }) => row),
     ),
   );

@@ -8,32 +8,32 @@ const sources = readSources(join(ROOT, 'src'));
 const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { dependencies: Record<string, string> };
 
 describe('the import graph of src', () => {
-  test('arrows between folders point downwards only', () => {
+  test('imports between directories point only to lower layers', () => {
     expect(brokenArrows(sources)).toEqual([]);
   });
 
-  test('pure folders touch no clock, disk or network', () => {
+  test('pure directories use no clock, disk or network', () => {
     expect(impurities(sources)).toEqual([]);
   });
 
-  test('no ring of files imports itself', () => {
+  test('there are no import cycles', () => {
     expect(cycles(sources)).toEqual([]);
   });
 
-  test('the program imports only what a production install has', () => {
+  test('the source imports only packages that a production install has', () => {
     expect(undeclared(sources, Object.keys(dependencies))).toEqual([]);
   });
 });
 
-test('only src/catalog lists backups without the trust that the configuration asks for', () => {
+test('only src/catalog lists backups without the trust checks that the configuration requires', () => {
   const callers = sources.filter(({ path, text }) => !path.startsWith('catalog/') && /\breadCatalog\b/.test(text));
   expect(callers.map(({ path }) => path)).toEqual([]);
 });
 
-describe('the check of the import graph', () => {
+describe('the import graph check', () => {
   const file = (path: string, ...lines: string[]): { path: string; text: string } => ({ path, text: lines.join('\n') });
 
-  test('sees imports in every form, and none in comments', () => {
+  test('finds imports in every form, and ignores those in comments', () => {
     const text = file(
       'cli/a.ts',
       "import { x } from './b.ts';",
@@ -50,7 +50,7 @@ describe('the check of the import graph', () => {
     expect(importsOf(text)).toEqual(['cli/b.ts', 'backup/c.ts', 'store/d.ts', 'archive/e.ts', 'side-effect', 'cli/verbs/f.ts']);
   });
 
-  test('accepts a skip downwards and an import inside of a folder', () => {
+  test('accepts an import that skips layers downwards, and an import within a directory', () => {
     const good = [file('cli/a.ts', "import '../format/x.ts';", "import './b.ts';", "import '../config/c.ts';", "import '../errors.ts';")];
     expect(brokenArrows(good)).toEqual([]);
   });
@@ -58,31 +58,31 @@ describe('the check of the import graph', () => {
   test.each([
     ['upwards', 'store/a.ts', '../backup/x.ts'],
     ['sideways', 'format/a.ts', '../mvcc/x.ts'],
-    ['from a pure folder to config', 'retention/a.ts', '../config/x.ts'],
-    ['from a pure folder to a file that is not plain', 'format/a.ts', '../version.ts'],
-    ['from a pure folder to the folder around it', 'maintenance/planner/a.ts', '../types.ts'],
-    ['from a pure folder inside of another to a layer below', 'maintenance/planner/a.ts', '../../etcd/x.ts'],
+    ['from a pure directory to config', 'retention/a.ts', '../config/x.ts'],
+    ['from a pure directory to a file that is not on the allowlist', 'format/a.ts', '../version.ts'],
+    ['from a pure directory to its parent directory', 'maintenance/planner/a.ts', '../types.ts'],
+    ['from a nested pure directory to a lower layer', 'maintenance/planner/a.ts', '../../etcd/x.ts'],
     ['from config to telemetry', 'config/a.ts', '../telemetry/x.ts'],
     ['from config downwards', 'config/a.ts', '../store/x.ts'],
     ['from the root downwards', 'errors.ts', './store/x.ts'],
-    ['to a folder without a place', 'cli/a.ts', '../utils/x.ts'],
+    ['to a directory that belongs to no layer', 'cli/a.ts', '../utils/x.ts'],
     ['out of src', 'cli/a.ts', '../../tools/x.ts'],
-  ])('refuses an arrow %s', (_, path, target) => {
+  ])('rejects an import %s', (_, path, target) => {
     expect(brokenArrows([file(path, `import { x } from '${target}';`)])).toHaveLength(1);
   });
 
-  test('refuses a clock and a disk in a pure folder, and spares the others', () => {
+  test('rejects clock and disk access in a pure directory, and allows them elsewhere', () => {
     const lines = ["import { readFile } from 'node:fs/promises';", 'export const now = Date.now();'];
     const files = ['boltdb/a.ts', 'maintenance/planner/a.ts', 'maintenance/a.ts', 'store/a.ts'].map((path) => file(path, ...lines));
     expect(impurities(files)).toHaveLength(4);
   });
 
-  test('finds a ring of three files', () => {
+  test('finds a cycle of three files', () => {
     const ring = [file('a/x.ts', "import './y.ts';"), file('a/y.ts', "import './z.ts';"), file('a/z.ts', "import './x.ts';")];
     expect(cycles(ring)).toEqual(['a/x.ts -> a/y.ts -> a/z.ts -> a/x.ts']);
   });
 
-  test('refuses a development dependency in the program', () => {
+  test('rejects a development dependency in the source', () => {
     expect(undeclared([file('cli/a.ts', "import fc from 'fast-check';", "import 'convict/x';")], ['convict'])).toHaveLength(1);
   });
 });

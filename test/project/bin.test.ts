@@ -13,7 +13,7 @@ beforeEach(() => {
   root = mkdtempSync(join(tmpdir(), 'etcd-warden-bin-'));
   cpSync(BIN, join(root, 'bin'), { recursive: true });
   write('package.json', '{ "type": "module" }');
-  // Makes the Node that loads it look old. The Node that the bin re-executes does not load it.
+  // Makes the Node process that loads this file report an old version. The re-executed Node does not load it.
   write('old.cjs', "Object.defineProperty(process, 'versions', { value: { ...process.versions, node: '18.20.8' } });");
 });
 
@@ -36,14 +36,14 @@ describe('an installed etcd-warden', () => {
     expect(await text(child.stdout)).toBe('secret\n\n');
   });
 
-  test('refuses an old Node with one sentence', async () => {
+  test('rejects an old Node with a one-line message', async () => {
     write('dist/cli/main.js', '');
     const { code, stdout, stderr } = await run([], { old: true });
     expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
     expect(stderr).toMatch(/^etcd-warden needs Node 22\.18 or newer, found 18\.20\.8 \(.+\)\n$/);
   });
 
-  test('reports an error at start with a stack and exit code 1', async () => {
+  test('reports a startup error with a stack trace and exit code 1', async () => {
     write('dist/cli/main.js', "throw new Error('broken');");
     const { code, stderr } = await run([]);
     expect(code).toBe(1);
@@ -56,24 +56,27 @@ describe('a checkout of etcd-warden', () => {
     write('src/cli/main.ts', 'const args: string[] = process.argv.slice(2);\nconsole.log(args.join(), process.versions.node);');
   });
 
-  test.each([{ old: false }, { old: true }])('without packages names the set-up command in one line (old Node: $old)', async (options) => {
-    const { code, stdout, stderr } = await run([], options);
-    expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
-    expect(stderr).toMatch(/^etcd-warden: this checkout is not set up; run: node \S*tools\/setup\.cjs unit\n$/);
-  });
+  test.each([{ old: false }, { old: true }])(
+    'prints the setup command in one line if packages are missing (old Node: $old)',
+    async (options) => {
+      const { code, stdout, stderr } = await run([], options);
+      expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
+      expect(stderr).toMatch(/^etcd-warden: this checkout is not set up; run: node \S*tools\/setup\.cjs unit\n$/);
+    },
+  );
 
-  test('runs its TypeScript as it stands', async () => {
+  test('runs its TypeScript source directly', async () => {
     installPackages();
     expect(await run(['status'])).toMatchObject({ code: 0, stdout: `status ${process.versions.node}\n` });
   });
 
-  test('with an old Node runs by the pinned one, with the same arguments and exit code', async () => {
+  test('switches from an old Node to the pinned one, with the same arguments and exit code', async () => {
     installPackages();
     write('src/cli/main.ts', 'console.log(process.argv.slice(2).join(), process.versions.node);\nprocess.exitCode = 14;');
     expect(await run(['a', 'b c'], { old: true })).toMatchObject({ code: 14, stdout: `a,b c ${process.versions.node}\n` });
   });
 
-  test('passes signals on to the pinned Node, and ends as it ends', async () => {
+  test('forwards signals to the pinned Node, and exits with its exit code', async () => {
     installPackages();
     write('src/cli/main.ts', "process.on('SIGTERM', () => process.exit(7));\nsetInterval(() => undefined, 1000);\nconsole.log('ready');");
     const child = start([], { old: true });
@@ -82,7 +85,7 @@ describe('a checkout of etcd-warden', () => {
     expect(await once(child, 'exit')).toEqual([7, null]);
   });
 
-  test('dies by the signal that its pinned Node died by', async () => {
+  test('terminates with the same signal as the pinned Node', async () => {
     installPackages();
     write('src/cli/main.ts', "setInterval(() => undefined, 1000);\nprocess.kill(process.pid, 'SIGTERM');");
     expect(await once(start([], { old: true }), 'exit')).toEqual([null, 'SIGTERM']);

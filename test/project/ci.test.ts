@@ -31,18 +31,18 @@ async function cacheOf(run: ChildProcess): Promise<string> {
   return line.toString().trim();
 }
 
-test.each([0, 1])('the tests get a cache of programs of their own, which is removed when they end with %i', async (code) => {
+test.each([0, 1])('the tests get their own cache of binaries, which is removed when they exit with code %i', async (code) => {
   const run = start(`echo "$GOCACHE" > "$SEEN"; exit ${code}`);
   const ended = once(run, 'exit');
   const cache = await cacheOf(run);
   expect(await ended).toEqual([code, null]);
   expect(cache).toContain(join(root, '.tmp/cache.'));
   expect(existsSync(cache)).toBe(false);
-  // What Go compiled before is still used.
+  // The existing Go build cache is still used.
   expect(readFileSync(join(root, 'seen'), 'utf8')).toBe(`${join(root, 'mine/go-build')}\n`);
 });
 
-test.each(['SIGTERM', 'SIGINT', 'SIGHUP'] as const)('%s ends all processes of the tests, and removes their cache', async (signal) => {
+test.each(['SIGTERM', 'SIGINT', 'SIGHUP'] as const)('%s stops all test processes and removes their cache', async (signal) => {
   const run = start('sleep 1000 & echo $! > "$SEEN"; wait');
   const ended = once(run, 'exit');
   const cache = await cacheOf(run);
@@ -55,7 +55,7 @@ test.each(['SIGTERM', 'SIGINT', 'SIGHUP'] as const)('%s ends all processes of th
   await expect.poll(() => isAlive(sleeper)).toBe(false);
 });
 
-/** Not one that has ended, whose parent has not asked for its exit code yet. */
+/** A zombie process does not count as alive. */
 function isAlive(pid: number): boolean {
   try {
     return readFileSync(`/proc/${pid}/cmdline`, 'utf8') !== '';

@@ -2,29 +2,37 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { readSources } from './import-graph.ts';
 
-/** A command with a value that `command` and `quote` have not seen. Constants in capitals, and words of this program alone, are harmless. */
+/**
+ * Matches a command with a value that has not passed through `command` or `quote`. Upper-case constants and literal
+ * arguments are harmless.
+ */
 const UNQUOTED =
   /\b(?:etcd-warden|etcdctl|etcdutl|systemctl|kubectl|chmod|chown|mkdir|mount|mv) (?:-?[\w=./:-]+ )*[\w=./:-]*\$\{(?!(?:quote|command)\()(?![A-Z_]+\})/;
 
-/** Sentences that only look like a command, and values that are fixed in the source. */
+/** These are sentences that only look like a command, and values that are fixed in the source. */
 const HARMLESS = [
   /\[etcd-warden \$\{resolved/,
   /process\.title = /,
-  /etcd-warden \$\{(?:version|watched|duration)/,
+  /etcd-warden \$\{(?:version|watched|observed|duration)/,
   /etcd-warden compacted up to/,
   /a newer etcd-warden wrote/,
-  /etcd-warden may not read/,
+  /etcd-warden is not permitted to read/,
+  /not a valid etcd-warden archive: /,
+  /the etcd-warden client certificate /,
   /etcdutl (?:of etcd|cannot)/,
-  /etcdutl cannot be used/,
+  /the etcdutl builder cannot be used/,
+  /check for v2 data with etcdutl /,
+  /all steps use the current kubectl /,
+  /a mount point hides /,
   /defrag --all --yes\$\{flags\}/,
-  /(?:systemctl (?:stop|start|cat)|mv) \$\{(?:unit|folder|MANIFESTS|PARKED)\}/,
-  /mkdir -p \$\{folder\}/,
+  /(?:systemctl (?:stop|start|cat)|mv) \$\{(?:unit|folder|directory|MANIFESTS|PARKED)\}/,
+  /mkdir -p \$\{(?:folder|directory)\}/,
   /mount (?:that|the) disk /,
-  // Both were quoted in the lines above it.
-  /--reference=\$\{away\} \$\{made\}/,
+  // Both values are quoted in the preceding lines of the source.
+  /--reference=\$\{(?:away|oldDir)\} \$\{(?:made|restoredPaths)\}/,
 ];
 
-test('each command that is printed for a person is built by the function that quotes', () => {
+test('every command that is printed for the user is built with the quoting functions', () => {
   const lines = readSources(join(import.meta.dirname, '../../src')).flatMap(({ path, text }) =>
     text.split('\n').flatMap((line) => (UNQUOTED.test(line) && !HARMLESS.some((one) => one.test(line)) ? [`${path}: ${line.trim()}`] : [])),
   );

@@ -1,13 +1,13 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 
-/** A source file of ours: its path below src, as in `store/local/store.ts`, and its text. */
+/** A source file: its path relative to src, such as `store/local/store.ts`, and its text. */
 export interface SourceFile {
   path: string;
   text: string;
 }
 
-// One idea per folder, and one direction: a folder may import from any line below its own, never from its own line or above.
+// Each directory has one responsibility. It may import from any layer below its own, but never from its own layer or a higher one.
 const LAYERS: readonly (readonly string[])[] = [
   ['cli'],
   ['daemon'],
@@ -24,12 +24,13 @@ const LAYERS: readonly (readonly string[])[] = [
   ['format', 'mvcc'],
   ['boltdb'],
 ];
-// Importable by every folder that is not pure; they import neither each other nor any other folder.
+// Every directory that is not pure may import these. They import neither each other nor any other directory.
 const COMMON = ['config', 'telemetry'];
-// Bytes or plain objects in, bytes or plain objects out: no clock, no disk, no network. One inside of a folder imports nothing of the rest of it either.
+// Pure directories take and return bytes or plain objects, and use no clock, disk or network. A nested one imports
+// nothing from its parent directory either.
 const PURE = ['boltdb', 'mvcc', 'format', 'kubernetes', 'retention', 'maintenance/planner'];
 const HARMLESS = new Set(['node:buffer', 'node:crypto', 'node:zlib', 'node:util', 'hash-wasm', 'yaml', '@noble/ciphers/salsa.js']);
-// Files outside that pure folders may import: tables, types and pure functions.
+// Pure directories may import these outside files, which contain only tables, types and pure functions.
 const PLAIN_FILES = new Set([
   'errors.ts',
   'etcd-bugs.ts',
@@ -41,30 +42,33 @@ const PLAIN_FILES = new Set([
   'quote.ts',
   'step.ts',
 ]);
-/** Source and data of this project. */
+/** Matches the source and data files of this project. */
 const OURS = /\.(?:ts|json)$/;
-// A statement at the start of a line, as oxfmt leaves them, or a call anywhere.
+// Matches a statement at the start of a line, as oxfmt formats it, or an `import()` call anywhere.
 const IMPORT = /^(?:import|export)\b(?:[\w\s{},*$]*\bfrom)?\s*'([^'\s]+)'|\bimport\(\s*'([^'\s]+)'/gm;
 const IMPURE = /\b(?:Date\.now|new Date\(\)|performance\.now|Math\.random|setTimeout|setInterval|setImmediate|fetch)\b|\bprocess\./;
 
-/** Every file of the program under `folder`; tests are no part of the graph. */
+/** Reads every source file under a directory. Tests are not part of the graph. */
 export function readSources(folder: string): SourceFile[] {
   return readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.ts') && !path.endsWith('.test.ts'))
     .map((path) => ({ path: path.replaceAll('\\', '/'), text: readFileSync(join(folder, path), 'utf8') }));
 }
 
-/** What a file imports, statically or not, as values or as types: paths below src for files of ours, else the name as it is written. */
+/**
+ * Lists a file's static and dynamic imports, including type imports. Project files appear as paths relative to src, and
+ * other modules as written.
+ */
 export function importsOf(file: SourceFile): string[] {
   const code = withoutComments(file.text);
   const names = [...code.matchAll(IMPORT)].map((match) => match[1] ?? match[2] ?? '');
   return names.map((name) => (name.startsWith('.') ? posix.join(posix.dirname(file.path), name) : name));
 }
 
-// As above, but for what goes with the types.
+// Like IMPORT, but only for static imports that remain after types are stripped.
 const VALUE_IMPORT = /^(?:import|export)\b(?!\s+type\b)(?:[\w\s{},*$]*\bfrom)?\s*'([^'\s]+)'/gm;
 
-/** Packages and modules of Node that are loaded as soon as these files are: what their `import` statements reach, not what `import()` would. */
+/** Lists the packages and Node modules that load together with these files. It follows `import` statements, but not `import()` calls. */
 export function loadedWith(files: readonly SourceFile[], entries: readonly string[]): ReadonlySet<string> {
   const texts = new Map(files.map(({ path, text }) => [path, text]));
   const reached = new Set(entries);
@@ -74,7 +78,7 @@ export function loadedWith(files: readonly SourceFile[], entries: readonly strin
   return new Set([...reached].filter((name) => !OURS.test(name)));
 }
 
-/** Each broken arrow as one sentence. */
+/** Describes each import that violates the layering, in one sentence. */
 export function brokenArrows(files: readonly SourceFile[]): string[] {
   return files.flatMap((file) => {
     return importsOf(file)
@@ -86,7 +90,7 @@ export function brokenArrows(files: readonly SourceFile[]): string[] {
   });
 }
 
-/** What pure folders use that they must not. */
+/** Lists the forbidden imports and APIs that pure directories use. */
 export function impurities(files: readonly SourceFile[]): string[] {
   return files.flatMap((file) => {
     const pure = pureFolderOf(file.path);
@@ -100,7 +104,7 @@ export function impurities(files: readonly SourceFile[]): string[] {
   });
 }
 
-/** Packages that are imported by the program without being among its runtime dependencies. */
+/** Lists the packages that the source imports but that are not runtime dependencies. */
 export function undeclared(files: readonly SourceFile[], dependencies: readonly string[]): string[] {
   return files.flatMap((file) =>
     importsOf(file)
@@ -110,7 +114,7 @@ export function undeclared(files: readonly SourceFile[], dependencies: readonly 
   );
 }
 
-/** Rings of files that import each other, each as its path around. */
+/** Lists the import cycles, each as the path around the cycle. */
 export function cycles(files: readonly SourceFile[]): string[] {
   const graph = new Map(files.map((file) => [file.path, importsOf(file).filter((target) => target.endsWith('.ts'))]));
   const done = new Set<string>();
@@ -132,18 +136,18 @@ export function cycles(files: readonly SourceFile[]): string[] {
 function whyNot(path: string, target: string): string | undefined {
   const [from, to] = [folderOf(path), folderOf(target)];
   const pure = pureFolderOf(path);
-  if (to === '..' || target.startsWith('../')) return 'it lies outside of src';
+  if (to === '..' || target.startsWith('../')) return 'it is outside src';
   if (pure !== undefined && PLAIN_FILES.has(target)) return undefined;
   if (to === '') return pure === undefined ? undefined : `${pure} is pure`;
   if (pure !== undefined && pure !== from) return target.startsWith(`${pure}/`) ? undefined : `${pure} is pure`;
   if (from === to) return undefined;
-  if (path === 'context.ts') return COMMON.includes(to) ? undefined : 'every folder imports it';
-  if (from === '') return 'a file beside the folders imports from none of them';
-  if (COMMON.includes(from)) return `${from} imports no other folder`;
+  if (path === 'context.ts') return COMMON.includes(to) ? undefined : 'every directory imports it';
+  if (from === '') return 'a file directly in src must not import from a directory';
+  if (COMMON.includes(from)) return `${from} must not import any other directory`;
   if (COMMON.includes(to)) return pure === undefined ? undefined : `${pure} is pure`;
   const [upper, lower] = [layerOf(from), layerOf(to)];
-  if (upper === -1 || lower === -1) return `${upper === -1 ? from : to} has no place among the layers`;
-  return upper < lower ? undefined : `arrows go from ${to} to ${from} or not at all`;
+  if (upper === -1 || lower === -1) return `${upper === -1 ? from : to} belongs to no layer`;
+  return upper < lower ? undefined : `${to} is not in a layer below ${from}`;
 }
 
 function pureFolderOf(path: string): string | undefined {
@@ -154,7 +158,7 @@ function layerOf(folder: string): number {
   return LAYERS.findIndex((layer) => layer.includes(folder));
 }
 
-/** The first folder of a path below src; empty for a file directly in it. */
+/** Returns the top-level directory of a path relative to src, or an empty string for a file directly in src. */
 function folderOf(path: string): string {
   return path.includes('/') ? path.slice(0, path.indexOf('/')) : '';
 }

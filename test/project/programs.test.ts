@@ -15,13 +15,13 @@ const texts = new Map(
     .map((path) => [path, readFileSync(join(ROOT, path), 'utf8')]),
 );
 
-/** Each Debian system has these, and each checkout git. */
+/** Every Debian system has these binaries, and every checkout has git. */
 const EVERYWHERE =
   'bash chcon chroot cp dpkg dpkg-deb flock fsfreeze git ionice ldd losetup mkfifo script sh sha256sum sleep stat tar timeout unshare';
-/** Their tests are left out on a machine without them. */
+/** Tests that need these binaries are skipped on a host without them. */
 const OPTIONAL = 'chattr python3';
 
-/** As far as the source tells: a test that runs others is refused when it runs (see tools/programs.ts). */
+/** Lists the binaries that are visible in the source. A test that runs any other binary fails at run time (see tools/programs.ts). */
 function programsIn(text: string): string[] {
   const commands = [...text.matchAll(/\bprogram\('([\w-]+)'\)/g)].map(([, command]) => BRINGS[command as OtherCommand] ?? command!);
   const minors = [...text.matchAll(/\bminor: '(3\.\d)'|\bprogram\('\w+', '(3\.\d)'\)/g)].map(([, a, b]) => `etcd-${a ?? b}`);
@@ -36,10 +36,10 @@ function reachedFrom(path: string): ReadonlySet<string> {
   return reached;
 }
 
-describe('the programs of the integration tests', () => {
+describe('the binaries that integration tests use', () => {
   const files = [...texts].filter(([path]) => path.endsWith('.test.ts'));
 
-  test('each file names those that it runs', () => {
+  test('each test file declares the binaries that it runs', () => {
     const missing = files.flatMap(([path, text]) => {
       const named = namedPrograms(text);
       const used = new Set([...reachedFrom(path)].flatMap((each) => programsIn(texts.get(each)!)));
@@ -49,7 +49,7 @@ describe('the programs of the integration tests', () => {
     expect(missing).toEqual([]);
   });
 
-  test('none is taken from the machine, unless a new machine has it too', () => {
+  test('no binary comes from the host, unless a freshly installed host has it too', () => {
     const allowed = new Set(`${EVERYWHERE} ${OPTIONAL}`.split(' '));
     const taken = [...texts].flatMap(([path, text]) =>
       [...text.matchAll(/(?<![.\w])(?:run|spawn|spawnSync|execFileSync|startProcess)\(\s*'([\w-]+)',\s*\[/g)]
@@ -59,7 +59,7 @@ describe('the programs of the integration tests', () => {
     expect(taken).toEqual([]);
   });
 
-  test('each name is one of the table of set-up', () => {
+  test('each declared name is in the setup table', () => {
     const unknown = files.flatMap(([path, text]) =>
       expandPrograms(namedPrograms(text)).flatMap((name) => (name in PROGRAMS ? [] : `${path}: ${name}`)),
     );

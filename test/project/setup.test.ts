@@ -19,9 +19,9 @@ afterEach(() => {
 });
 
 describe('setup', () => {
-  test('says nothing and takes under a second when everything is in place', () => {
+  test('prints nothing and takes under a second when everything is installed', () => {
     runSetup(['unit']);
-    // The best of three: other tests may be using the cores.
+    // Take the best of three runs, because other tests may be using the cores.
     const durations = [1, 2, 3].map(() => {
       const started = Date.now();
       expect(runSetup(['unit'])).toEqual({ code: 0, stderr: '' });
@@ -30,40 +30,40 @@ describe('setup', () => {
     expect(Math.min(...durations)).toBeLessThan(1000);
   });
 
-  test('runs the file behind --then with its arguments and exit code', () => {
+  test('runs the file given with --then, passes its arguments and returns its exit code', () => {
     const file = join(home, 'then.ts');
     writeFileSync(file, 'const code: number = Number(process.argv[2]);\nprocess.exit(code);');
     expect(runSetup(['unit', '--then', file, '5']).code).toBe(5);
   });
 
-  test('asks npm for the packages for development too, which NODE_ENV=production leaves out', () => {
+  test('installs development dependencies too, which npm omits with NODE_ENV=production', () => {
     expect(setUpWithNpm('process.exit(1)', { NODE_ENV: 'production' })).toMatch(/ ci .*--include=dev --include=optional /);
   });
 
-  test('has npm choose the optional packages for the pinned Node, whichever Node runs npm', () => {
+  test('makes npm choose the optional packages for the pinned Node, whichever Node runs npm', () => {
     expect(setUpWithNpm('console.error(`npm runs on ${process.version}`); process.exit(1)')).toContain('npm runs on v99.1.0');
   });
 
-  test('finds the pinned Node although npm has not linked it, as npm 9 does', () => {
+  test('finds the pinned Node even if npm has not linked it, as happens with npm 9', () => {
     const bin = `node_modules/node-${process.platform}-${process.arch}/bin`;
     const npm = `fs.mkdirSync('${bin}', { recursive: true }); fs.writeFileSync('${bin}/node', '#!/bin/sh\\necho v99.1.0', { mode: 0o755 });`;
     expect(setUpWithNpm(`const fs = require('fs'); ${npm}`)).toContain('node: v99.1.0 (pinned by tools/node)');
   });
 
-  test('refuses an unknown mode with its usage', () => {
+  test('rejects an unknown mode and prints the usage', () => {
     const { code, stderr } = runSetup(['everything']);
     expect(code).toBe(2);
     expect(stderr).toContain('usage: node tools/setup.cjs');
   });
 
-  test('takes the etcd of the chosen folder, and finds it written down the next time', () => {
+  test('uses the etcd in the configured directory, and caches its location for the next run', () => {
     fakeEtcd(join(home, 'tools/etcd-3.6'), '3.6.1');
     const env = { ETCD_WARDEN_TOOLS: join(home, 'tools') };
     expect(runSetup(['demo'], env).stderr).toContain(`etcd-3.6: 3.6.1 (ETCD_WARDEN_TOOLS: ${join(home, 'tools/etcd-3.6')})`);
     expect(runSetup(['demo'], env)).toEqual({ code: 0, stderr: '' });
   });
 
-  test('an etcd in PATH counts only when its version fits', () => {
+  test('uses an etcd from PATH only if its version is suitable', () => {
     const find = (version: string): unknown => {
       fakeEtcd(join(home, version), version);
       const script = "process.stdout.write(JSON.stringify(require('./find.cjs').find('etcd-3.6') ?? null))";
@@ -76,15 +76,15 @@ describe('setup', () => {
     expect(find('3.5.99')).toBeNull();
   });
 
-  test('a program that is not set up names the command that sets it up', () => {
+  test('the error for a missing binary names the command that sets it up', () => {
     const script = "import('../programs.ts').then(({ program }) => program('etcd', '3.5')).catch((error) => console.log(error.message))";
     const said = execFileSync(process.execPath, ['-e', script], { cwd: SETUP, env: environment({}), encoding: 'utf8' });
     expect(said).toBe('etcd 3.5 is not set up; run: node tools/setup.cjs etcd-3.5\n');
   });
 });
 
-describe('the lock of setup', () => {
-  test('lets one in at a time', async () => {
+describe('the setup lock', () => {
+  test('admits one process at a time', async () => {
     const log = join(home, 'log');
     const work = `require('fs').appendFileSync('${log}', 'in '); await new Promise((r) => setTimeout(r, 50)); require('fs').appendFileSync('${log}', 'out ')`;
     await Promise.all([1, 2, 3].map(() => underLock(work)));
@@ -106,8 +106,8 @@ describe('the lock of setup', () => {
   }
 });
 
-describe('the pins', () => {
-  test('every tools module fixes the checksums of what it builds, for every minor but 3.4, which Debian has', () => {
+describe('pinned versions', () => {
+  test('every tools module pins the checksums of what it builds, for every etcd minor except 3.4, which Debian provides', () => {
     const modules = readdirSync(join(ROOT, 'tools/go')).toSorted();
     expect(modules).toEqual([
       'age',
@@ -142,7 +142,10 @@ function fakeEtcd(folder: string, version: string): void {
   }
 }
 
-/** Sets up a new checkout that pins Node 99.1.0, with a script in place of npm. @returns what set-up said */
+/**
+ * Sets up a new checkout that pins Node 99.1.0, with a script in place of npm.
+ * @returns the output of setup
+ */
 function setUpWithNpm(script: string, more: Record<string, string> = {}): string {
   const checkout = join(home, 'a checkout');
   for (const part of ['bin', 'package-lock.json', 'tools/go', 'tools/node', 'tools/setup', 'tools/setup.cjs'])
@@ -159,7 +162,7 @@ function runSetup(args: string[], env: Record<string, string> = {}): { code: num
   return { code: status, stderr };
 }
 
-/** A cache of its own and no programs in PATH: nothing of the machine counts, and nothing of it is touched. */
+/** Uses a separate cache and an empty PATH, so that the tests neither depend on the host nor modify it. */
 function environment(more: Record<string, string>): Record<string, string> {
   return { HOME: home, XDG_CACHE_HOME: join(home, 'cache'), PATH: '/nowhere', ...more };
 }

@@ -3,18 +3,21 @@ import { describe, expect, test } from 'vitest';
 import { loadedWith, readSources } from './import-graph.ts';
 
 const sources = readSources(join(import.meta.dirname, '../../src'));
-/** Of every command that reads a local store without a configuration file. */
+/** Every command that reads a local store without a configuration file loads these files. */
 const COMMON = ['cli/main.ts', 'config/load.ts', 'catalog/load.ts', 'store/stores.ts', 'store/local/store.ts'];
-/** Each takes longer to load than a command's own work: gRPC and its messages 200 ms, YAML 60, undici, which comes with node:http, 70. */
+/**
+ * Each of these takes longer to load than a command's own work: gRPC and its messages 200 ms, YAML 60 ms, and undici,
+ * which node:http loads, 70 ms.
+ */
 const LARGE = /^(?:@|yaml$|pino$|age-encryption$|node:https?2?$|node:tls$)/;
 
-test('no source has `using`, which Node 22 cannot read: an installation from git runs the source', () => {
+test('no source file has a `using` declaration, because Node 22 cannot parse it and an installation from git runs the source', () => {
   const newer = sources.filter(({ text }) => /^\s*(?:await )?using \w+ =/m.test(text));
   expect(newer.map(({ path }) => path)).toEqual([]);
 });
 
-describe('the start of a command', () => {
-  test('loads commander and no other package, also for the help of a verb', () => {
+describe('command startup', () => {
+  test('loads no package but commander, even for the help of a command', () => {
     const verbs = sources.map(({ path }) => path).filter((path) => path.startsWith('cli/verbs/'));
     const packages = [...loadedWith(sources, ['cli/main.ts', ...verbs])].filter((name) => !name.startsWith('node:'));
     expect(packages).toEqual(['commander']);
@@ -35,22 +38,22 @@ describe('the start of a command', () => {
     expect(loaded.filter((name) => LARGE.test(name))).toEqual([]);
   });
 
-  test('only the SDKs of S3 and Azure load undici', () => {
+  test('only the S3 and Azure SDKs load undici', () => {
     const importing = sources.filter((file) => loadedWith([file], [file.path]).has('node:http')).map(({ path }) => path);
     expect(importing.filter((path) => !/^store\/(?:s3|azure)\//.test(path))).toEqual([]);
   });
 
-  test('a store in S3 loads nothing of Azure, one in Azure nothing of S3, and one with a key no identity', () => {
+  test('an S3 store loads no Azure package, an Azure store no S3 package, and a store with a key no identity library', () => {
     const packagesOf = (path: string): string[] => [...loadedWith(sources, [path])].filter((name) => /^@(?:aws-sdk|azure)\//.test(name));
     expect(packagesOf('store/s3/store.ts')).toEqual(['@aws-sdk/client-s3']);
     expect(packagesOf('store/azure/store.ts')).toEqual(['@azure/storage-blob']);
   });
 });
 
-describe('what is loaded with a file', () => {
+describe('the modules that load with a file', () => {
   const file = (path: string, ...lines: string[]): { path: string; text: string } => ({ path, text: lines.join('\n') });
 
-  test('is what it imports as a value, over any number of files, and not what waits', () => {
+  test('are its transitive value imports, without dynamic imports', () => {
     const files = [
       file(
         'a.ts',

@@ -9,8 +9,8 @@ import { until } from '../support/processes.ts';
 import { runWarden, startDaemon } from '../support/run-warden.ts';
 import { removeFolder, temporaryFolder } from '../support/watchdog.ts';
 
-/** Not in `npm test`, because the disk hangs for a minute. */
-test.skipIf(!canFreeze)('a disk that hangs stops only itself, and what it missed follows when it answers again', async () => {
+/** These tests are not part of `npm test`, because the disk hangs for a minute. */
+test.skipIf(!canFreeze)('a hung disk affects only its own store, which catches up when the disk responds again', async () => {
   const folder = temporaryFolder('hung');
   const stateDir = join(folder, 'state');
   const cluster = await startCluster({ minor: '3.6', members: 1 });
@@ -52,7 +52,7 @@ test.skipIf(!canFreeze)('a disk that hangs stops only itself, and what it missed
     );
     await until(
       async () => (await daemon.get('/readyz')).body.includes('store-hangs'),
-      () => `the disk is not named:\n${daemon.output()}`,
+      () => `/readyz does not report the hung disk:\n${daemon.output()}`,
       { timeoutMs: 60_000 },
     );
     const [held] = backups(good, 'both');
@@ -61,7 +61,7 @@ test.skipIf(!canFreeze)('a disk that hangs stops only itself, and what it missed
       stores: expect.arrayContaining([expect.objectContaining({ store: 'bad', error: expect.anything() })]),
     });
 
-    // It leaves the processes that nothing can end.
+    // The daemon exits without waiting for processes in uninterruptible sleep.
     const startedMs = performance.now();
     expect((await daemon.stop()).code).toBe(0);
     expect(performance.now() - startedMs).toBeLessThan(40_000);
@@ -70,7 +70,7 @@ test.skipIf(!canFreeze)('a disk that hangs stops only itself, and what it missed
     await using next = await startDaemon(config);
     await until(
       () => backups(good, 'both').every((id) => backups(bad, 'both').includes(id)),
-      () => `the disk was not caught up:\n${next.output()}`,
+      () => `the disk has not caught up:\n${next.output()}`,
       { timeoutMs: 120_000 },
     );
   } finally {
@@ -80,7 +80,7 @@ test.skipIf(!canFreeze)('a disk that hangs stops only itself, and what it missed
   }
 });
 
-test.skipIf(!canFreeze)('a disk that hangs stops only the recording of the clusters that write their changes there', async () => {
+test.skipIf(!canFreeze)('a hung disk stops change log recording only for the clusters that write their changes to it', async () => {
   const folder = temporaryFolder('hung-changes');
   const cluster = await startCluster({ minor: '3.6', members: 1 });
   await using disk = await mountDisk(120);
@@ -91,7 +91,7 @@ test.skipIf(!canFreeze)('a disk that hangs stops only the recording of the clust
     backup: { schedule: 'off', stores: [store] },
     changes: { keep: '1h', every: '1s', folder: changes },
   });
-  /** Files with recorded changes: in a store, or in the folder where they wait for it. */
+  /** Counts the change log segments in a store, or in the local directory where they wait for upload. */
   const count = (at: string): number =>
     existsSync(at) ? readdirSync(at, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.zst')).length : 0;
   try {
@@ -106,7 +106,7 @@ test.skipIf(!canFreeze)('a disk that hangs stops only the recording of the clust
       stores: { bad: { type: 'local', path: bad }, good: { type: 'local', path: good } },
     });
     const [well, store, inFolder] = [join(good, 'well/changes'), join(bad, 'store/changes'), join(good, 'folder/changes')];
-    /** Writes until each place has more files. */
+    /** Writes until every path has more segments. */
     const grow = async (...places: string[]): Promise<void> => {
       const before = places.map(count);
       await until(
@@ -114,7 +114,7 @@ test.skipIf(!canFreeze)('a disk that hangs stops only the recording of the clust
           await cluster.etcdctl(['put', 'a', 'b']);
           return places.every((place, index) => count(place) > before[index]!);
         },
-        () => `no more changes in one of ${places.join(', ')}:\n${daemon.output()}`,
+        () => `no new segments in at least one of ${places.join(', ')}:\n${daemon.output()}`,
         { timeoutMs: 60_000, everyMs: 500 },
       );
     };

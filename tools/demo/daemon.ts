@@ -1,4 +1,4 @@
-/** The real executable, as a user would start it, with its log read line by line. */
+/** The demo starts the real executable as a user would, and reads its log line by line. */
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
@@ -13,7 +13,7 @@ export interface LogLine {
 
 export interface DaemonProcess {
   onLine(listener: (line: LogLine) => void): void;
-  /** The next line with this message that is logged from now on. Rejects when the daemon ends first. */
+  /** Resolves with the next log line that has this message. Rejects if the daemon exits first. */
   next(message: string): Promise<LogLine>;
   stop(): Promise<void>;
 }
@@ -31,7 +31,7 @@ export function startDaemon(configPath: string, signal: AbortSignal): DaemonProc
   });
   for (const stream of [child.stdout, child.stderr]) createInterface({ input: stream }).on('line', hear);
   void exited.then(() => {
-    for (const fail of fates) fail(new Error(`the daemon ended with code ${child.exitCode}: ${errors.trim()}`));
+    for (const fail of fates) fail(new Error(`the daemon exited with code ${child.exitCode}: ${errors.trim()}`));
   });
 
   function hear(text: string): void {
@@ -57,7 +57,9 @@ export function startDaemon(configPath: string, signal: AbortSignal): DaemonProc
           done();
           reject(
             signal.reason instanceof Error
-              ? new Error(`while waiting for "${message}": ${signal.reason.message}; the daemon's last words: ${errors.trim().slice(-500)}`)
+              ? new Error(
+                  `while waiting for "${message}": ${signal.reason.message}; the daemon's last output: ${errors.trim().slice(-500)}`,
+                )
               : new Error('stopped'),
           );
         };
@@ -73,7 +75,7 @@ export function startDaemon(configPath: string, signal: AbortSignal): DaemonProc
   };
 }
 
-/** Runs a verb to its end and returns what it printed. */
+/** Runs a command to completion and returns its output. */
 export async function runCommand(words: readonly string[], signal: AbortSignal): Promise<string> {
   const child = spawn(process.execPath, [EXECUTABLE, ...words], {
     stdio: ['ignore', 'pipe', 'inherit'],
@@ -88,7 +90,7 @@ export async function runCommand(words: readonly string[], signal: AbortSignal):
     child.once('error', reject);
     child.once('close', resolve);
   });
-  if (code !== 0) throw new Error(`etcd-warden ${words[0]} ended with code ${code}`);
+  if (code !== 0) throw new Error(`etcd-warden ${words[0]} exited with code ${code}`);
   return text.trimEnd();
 }
 
@@ -96,6 +98,6 @@ function parse(text: string): LogLine | undefined {
   try {
     return JSON.parse(text.replace(/^<\d>/, '')) as LogLine;
   } catch {
-    return undefined; // a stack trace or a warning of the runtime: kept for the error message, not for the story
+    return undefined; // a stack trace or runtime warning, which is kept only for error messages
   }
 }

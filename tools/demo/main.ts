@@ -1,7 +1,7 @@
 /**
- * `npm run demo`: a real cluster of three members, steady writes, and the daemon beside it; what happens is told in plain words as the
- * daemon's own log reports it. Ends by itself and leaves nothing behind; `--keep` leaves it running, `--s3` and `--azure` add a store each, `--etcd 3.4` takes that
- * release where it is set up.
+ * Implements `npm run demo`: a real three-member cluster with steady writes and the daemon. The demo narrates events
+ * from the daemon log, exits automatically and cleans up. `--keep` leaves it running, `--s3` and `--azure` each add a
+ * store, and `--etcd 3.4` uses that release if it is set up.
  */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -25,13 +25,13 @@ const USAGE = 'usage: npm run demo [-- [--s3] [--azure] [--keep] [--etcd 3.6]]';
 const KEYS = 4000;
 const WRITES_PER_SECOND = 50;
 const SETTINGS = '/shop/settings';
-/** Seconds first: an expression of six fields, which a demo and a test may use. */
+/** A cron expression with six fields starts with seconds, which suits demos and tests. */
 const SCHEDULE = '*/4 * * * * *';
-/** Between the backups, which it must not overlap. */
+/** Maintenance runs between the backups, which it must not overlap. */
 const MAINTENANCE = '2-59/4 * * * * *';
-/** Small, so that it is reached in a moment. */
+/** The quota is small, so that the demo reaches it quickly. */
 const QUOTA_BYTES = 32 * 1024 * 1024;
-/** It takes a minute on an idle machine. This only ends one that hangs. */
+/** The demo takes a minute on an idle host. This timeout only stops a demo that hangs. */
 const LIMIT_MINUTES = 15;
 
 interface Options {
@@ -41,7 +41,7 @@ interface Options {
   readonly etcd: ReturnType<typeof anyEtcd>;
 }
 
-/** @throws Error with the usage */
+/** @throws Error that includes the usage */
 function optionsOf(words: readonly string[]): Options {
   const { values } = parseArgs({
     args: [...words],
@@ -53,7 +53,7 @@ function optionsOf(words: readonly string[]): Options {
     },
   });
   const minor = ETCD_MINORS.find((one) => one === values.etcd);
-  if (values.etcd !== undefined && minor === undefined) throw new Error(`--etcd is one of ${ETCD_MINORS.join(', ')}. ${USAGE}`);
+  if (values.etcd !== undefined && minor === undefined) throw new Error(`--etcd must be one of ${ETCD_MINORS.join(', ')}. ${USAGE}`);
   return { s3: values.s3, azure: values.azure, keep: values.keep, etcd: anyEtcd(minor) };
 }
 
@@ -65,7 +65,7 @@ async function main(words: readonly string[]): Promise<void> {
   process.once('SIGINT', interrupt);
   process.once('SIGTERM', interrupt);
   const late = setTimeout(
-    () => stop.abort(new Error(`stopped after ${LIMIT_MINUTES} minutes; other programs may keep this machine busy`)),
+    () => stop.abort(new Error(`timed out after ${LIMIT_MINUTES} minutes; other processes may be keeping this host busy`)),
     LIMIT_MINUTES * 60_000,
   );
   const releasers: (() => Promise<void>)[] = [async () => rmSync(folder, { recursive: true, force: true })];
@@ -79,28 +79,28 @@ async function main(words: readonly string[]): Promise<void> {
 }
 
 async function perform(options: Options, folder: string, signal: AbortSignal, releasers: (() => Promise<void>)[]): Promise<void> {
-  title('A cluster to look after');
+  title('Starting an etcd cluster');
   const { cluster, ...servers } = await prepare(options, releasers);
   const writer = cluster.writer({ perSecond: WRITES_PER_SECOND });
   releasers.push(() => writer.stop().then(() => undefined));
   const config = await writeConfig(folder, cluster, servers);
 
-  title('The daemon starts: a backup every 4 seconds, the newest two are kept');
+  title('Starting the daemon: it takes a backup every 4 seconds and keeps the newest two');
   say(`configuration: ${config.path}`);
   const daemon = startDaemon(config.path, signal);
   releasers.push(() => daemon.stop());
   narrate(daemon);
   const first = await daemon.next(LOG_MESSAGES.backupPublished);
-  say(`the manifest was written last: until then, nothing of ${word(first, 'id')} was visible`);
+  say(`the manifest is written last, so backup ${word(first, 'id')} became visible only when it was complete`);
 
   await outOfSpace(cluster, writer, daemon, config, signal);
 
-  title('A member is killed; the next backup must not notice');
+  title('The leader is killed; backups must continue');
   const victim = await cluster.leader();
-  say(`kill -9 of ${victim.name}, which leads`);
+  say(`killing the leader, ${victim.name}, with SIGKILL`);
   await victim.kill('SIGKILL');
   await daemon.next(LOG_MESSAGES.backupPublished);
-  say('the cluster has lost its leader and still got its backup');
+  say('the next backup succeeded although the cluster lost its leader');
 
   await show(['list'], config, signal);
   await show(['verify', 'latest'], config, signal);
@@ -115,31 +115,29 @@ async function perform(options: Options, folder: string, signal: AbortSignal, re
   await everythingLost({ etcd: options.etcd, cluster, config, folder, signal, releasers });
 
   title('Done');
-  say(`${written} writes went on until the disks were lost; cleaning up`);
+  say(`the client made ${written} writes before the disks were lost; cleaning up`);
 }
 
-/** Somebody writes too much; the daemon notices and cures it, while the other writers try again and again. */
+/** A client fills the database. The daemon detects NOSPACE and recovers from it, while the other writers keep retrying. */
 async function outOfSpace(cluster: Cluster, writer: Writer, daemon: DaemonProcess, config: DemoConfig, signal: AbortSignal): Promise<void> {
-  title('A controller gone wild writes the same ten objects again and again, until etcd accepts no more writes');
+  title('A runaway controller rewrites the same ten objects until etcd rejects all writes');
   const cured = daemon.next(LOG_MESSAGES.noSpaceDisarmed);
   const writes = await writeUntilRefused(cluster);
-  say(
-    `NOSPACE is armed after ${writes} writes: the database has reached its quota of ${QUOTA_BYTES / 1024 / 1024} MiB, every write is refused`,
-  );
+  say(`etcd raised the NOSPACE alarm after ${writes} writes: the database has reached its ${QUOTA_BYTES / 1024 / 1024} MiB quota`);
   const refusedSince = performance.now();
   await cured;
   const { written } = writer.counters();
-  await until(() => writer.counters().written > written, 'no write is accepted again');
-  say(`writes are accepted again, after ${((performance.now() - refusedSince) / 1000).toFixed(1)} s, by the daemon alone`);
+  await until(() => writer.counters().written > written, 'etcd still rejects writes');
+  say(`writes are accepted again, after ${((performance.now() - refusedSince) / 1000).toFixed(1)} s and without manual intervention`);
   await show(['status'], config, signal);
 }
 
-/** @returns how many writes it took */
+/** @returns the number of writes until etcd rejected one */
 async function writeUntilRefused(cluster: Cluster): Promise<number> {
   const value = Buffer.alloc(100_000, 'x');
   for (let write = 1; ; write++) {
     const { rpc } = cluster.members[write % 3]!;
-    // On a busy machine, there may be an election meanwhile.
+    // On a busy host, a leader election may interrupt a write.
     const refused = await patiently(() => rpc.call('etcdserverpb.KV/Put', encode([1, `/wild/${write % 10}`], [2, value]))).then(
       () => undefined,
       (error: Error) => error,
@@ -149,9 +147,9 @@ async function writeUntilRefused(cluster: Cluster): Promise<number> {
   }
 }
 
-/** A key is lost and found again: no restore, and no download of a whole backup. */
+/** Recovers a deleted key without a restore, and without downloading a complete backup. */
 async function lookInside(cluster: Cluster, daemon: DaemonProcess, config: DemoConfig, signal: AbortSignal): Promise<void> {
-  title('An operator deletes the wrong key; a backup gives it back, without a restore');
+  title('An operator deletes the wrong key, and recovers it from a backup without restoring the cluster');
   await cluster.etcdctl(['put', SETTINGS, '{"replicas":3,"image":"shop:1.4"}']);
   const id = await heldBackup(daemon, config, signal);
   await cluster.etcdctl(['del', SETTINGS]);
@@ -170,11 +168,11 @@ interface Loss {
   readonly releasers: (() => Promise<void>)[];
 }
 
-/** All members are gone with their disks: what is left is the backup. */
+/** All members and their disks are lost, and only the backup remains. */
 async function everythingLost({ etcd, cluster, config, folder, signal, releasers }: Loss): Promise<void> {
-  title('All three members are lost, and their disks; the cluster comes back from a backup');
+  title('All three members and their disks are lost; the cluster is restored from a backup');
   await cluster.stop();
-  say('kill -9 of every member, and their data directories are deleted');
+  say('killed every member with SIGKILL and deleted the data directories');
   const data = join(folder, 'restored');
   const sites = await newSites(3, data);
   const words = [
@@ -184,24 +182,25 @@ async function everythingLost({ etcd, cluster, config, folder, signal, releasers
     initialClusterOf(sites),
   ];
   title(`etcd-warden ${words.join(' ')}`);
-  // What each member needs next, with its flags, would fill the screen; here it is done.
+  // The next steps for each member, with their flags, would fill the screen. The demo omits them from the output and
+  // performs them itself.
   const [built] = (await runCommand([...words, '--config', config.path], signal)).split('\n\n');
   process.stdout.write(`${built}\n`);
   const record = join(data, `${sites[0]!.name}.restore.json`);
   const { token } = JSON.parse(readFileSync(record, 'utf8')) as { readonly token: string };
   const restored = await startRestored({ minor: minorOf(etcd.version), program: etcd.etcd, sites, token });
   releasers.push(() => restored.stop());
-  say('three members of etcd are started on what was built; before clients are let in, every one is asked for what it holds');
+  say('started three etcd members on the restored data; checking the data of each member before clients connect');
   await show(['restore', '--check', sites.map(({ client }) => client).join(','), '--record', record], config, signal);
 }
 
-/** One that retention leaves alone for as long as the story needs it. */
+/** Puts a hold on a new backup, so that retention keeps it for as long as the demo needs it. */
 async function heldBackup(daemon: DaemonProcess, config: DemoConfig, signal: AbortSignal): Promise<string> {
   for (;;) {
     const id = await backupSince(Date.now(), daemon);
     const [held] = await Promise.all([
-      // On a busy machine retention may be quicker than this command.
-      runCommand(['hold', id, '--reason', 'the demo looks inside', '--config', config.path], signal).then(
+      // On a busy host, retention may prune the backup before this command holds it.
+      runCommand(['hold', id, '--reason', 'needed by the demo', '--config', config.path], signal).then(
         () => true,
         () => false,
       ),
@@ -212,7 +211,7 @@ async function heldBackup(daemon: DaemonProcess, config: DemoConfig, signal: Abo
   }
 }
 
-/** @param since the backup that is under way then may lack what was written just before; ids begin with the time of their start */
+/** @param since a backup that is already running at this time may lack the latest writes. A backup ID begins with its start time. */
 async function backupSince(since: number, daemon: DaemonProcess): Promise<string> {
   const least = new Date(since).toISOString().replaceAll(/[-:.]/g, '');
   for (;;) {
@@ -221,13 +220,13 @@ async function backupSince(since: number, daemon: DaemonProcess): Promise<string
   }
 }
 
-/** Runs a verb as a person would, and shows what it says. */
+/** Runs a command as an operator would, and prints its output. */
 async function show(words: readonly string[], config: DemoConfig, signal: AbortSignal): Promise<void> {
   title(`etcd-warden ${words.join(' ')}`);
   process.stdout.write(`${await runCommand([...words, '--config', config.path], signal)}\n`);
 }
 
-/** Those that the options ask for. */
+/** The storage servers that the options request. */
 interface Servers {
   readonly gateway: Gateway | undefined;
   readonly azurite: Azurite | undefined;
@@ -237,20 +236,20 @@ async function prepare(options: Options, releasers: (() => Promise<void>)[]): Pr
   const { etcd } = options;
   const cluster = await startCluster({ minor: minorOf(etcd.version), members: 3, programs: etcd, quotaBackendBytes: QUOTA_BYTES });
   releasers.push(() => cluster.stop());
-  say(`three members of etcd ${etcd.version} on loopback: ${cluster.endpoints.join(' ')}`);
+  say(`started three members of etcd ${etcd.version} on loopback: ${cluster.endpoints.join(' ')}`);
   await cluster.fill({ keys: KEYS, valueBytes: 2000, seed: 1, compressible: true });
-  say(`${KEYS} keys written, and about ${WRITES_PER_SECOND} more writes a second from now on`);
+  say(`wrote ${KEYS} keys; a client now makes about ${WRITES_PER_SECOND} writes per second`);
   const gateway = options.s3 ? await startGateway() : undefined;
   if (gateway !== undefined) {
     releasers.push(() => gateway.stop());
     await gateway.createBucket('backups');
-    say(`an S3 server: ${gateway.endpoint}, bucket backups`);
+    say(`started an S3 server: ${gateway.endpoint}, bucket backups`);
   }
   const azurite = options.azure ? await startAzurite() : undefined;
   if (azurite !== undefined) {
     releasers.push(() => azurite.stop());
     await azurite.createContainer('backups');
-    say(`the emulator of Azure Blob Storage: ${azurite.endpoint}, container backups`);
+    say(`started the Azure Blob Storage emulator: ${azurite.endpoint}, container backups`);
   }
   return { cluster, gateway, azurite };
 }
@@ -318,12 +317,12 @@ async function writeConfig(folder: string, cluster: Cluster, { gateway, azurite 
   return { path, http };
 }
 
-/** The daemon's log, in plain words. What is not worth a word is left out. */
+/** Prints the noteworthy lines of the daemon log as short sentences. */
 function narrate(daemon: DaemonProcess): void {
   const warned = new Set<string>();
   daemon.onLine((line: LogLine) => {
     const text = inWords(line);
-    // The member that is down is met again and again.
+    // Print each warning once. The one about the killed member would repeat with every backup.
     const again = line.level !== 'info' && text !== undefined && (warned.has(text) || !warned.add(text));
     if (text !== undefined && !again) say(text);
   });
@@ -332,41 +331,42 @@ function narrate(daemon: DaemonProcess): void {
 function inWords(line: LogLine): string | undefined {
   switch (line.message) {
     case LOG_MESSAGES.memberChosen:
-      return `${word(line, 'role')} found: ${word(line, 'member')} at revision ${word(line, 'revision')}`;
+      return `taking a snapshot from ${word(line, 'member')} (${word(line, 'role')}) at revision ${word(line, 'revision')}`;
     case LOG_MESSAGES.snapshotChecked:
-      return `snapshot taken and checked: length and SHA-256 are right, revision ${word(line, 'revision')} read from the file (${kilobytes(line['bytes'])} in ${word(line, 'streamMs')} ms)`;
+      return `snapshot verified: length and SHA-256 match, and the file is at revision ${word(line, 'revision')} (${kilobytes(line['bytes'])} in ${word(line, 'streamMs')} ms)`;
     case LOG_MESSAGES.backupPublished:
-      return `published: ${word(line, 'id')}, ${kilobytes(line['storedBytes'])} stored, on every store it was meant for: ${line['outcome'] === 'complete' ? 'yes' : 'no'}, ${provenance(line['provedBy'])}`;
+      return `published backup ${word(line, 'id')} (${kilobytes(line['storedBytes'])}) to ${line['outcome'] === 'complete' ? 'all stores' : 'only some stores'}; ${provenance(line['provedBy'])}`;
     case LOG_MESSAGES.backupRemoved:
-      return `pruned from ${word(line, 'store')}: ${word(line, 'id')} (${(line['reasons'] as readonly string[]).join('; ')})`;
+      return `pruned backup ${word(line, 'id')} from ${word(line, 'store')} (${(line['reasons'] as readonly string[]).join('; ')})`;
     case LOG_MESSAGES.slotNotRecorded:
-      return 'the backup goes on, although etcd refuses the record of this slot';
+      return 'etcd rejected the record of this schedule slot; the backup continues';
     case LOG_MESSAGES.continuingWithoutLock:
-      return 'etcd grants no lock now either; the elected daemon goes on without one';
+      return 'etcd cannot grant the cluster lock; the active daemon continues without it';
     case LOG_MESSAGES.compacted:
-      return `compacted: the history before revision ${word(line, 'revision')} is gone`;
+      return `compacted the history before revision ${word(line, 'revision')}`;
     case LOG_MESSAGES.defragStarted:
-      return `${word(line, 'member')} is defragmented, which should freeze it for about ${word(line, 'predictedMs')} ms`;
+      return `defragmenting ${word(line, 'member')}; the predicted pause is about ${word(line, 'predictedMs')} ms`;
     case LOG_MESSAGES.defragFinished:
-      return `${word(line, 'member')} answers again after ${word(line, 'tookMs')} ms: ${kilobytes(line['before'])} before, ${kilobytes(line['after'])} now`;
+      return `defragmented ${word(line, 'member')} in ${word(line, 'tookMs')} ms: from ${kilobytes(line['before'])} to ${kilobytes(line['after'])}`;
     case LOG_MESSAGES.leadershipMoved:
-      return `${word(line, 'from')} led until now; ${word(line, 'to')} leads from here on, so that no write waits for a frozen leader`;
+      return `transferred leadership from ${word(line, 'from')} to ${word(line, 'to')}, so that defragmentation does not block the leader`;
     case LOG_MESSAGES.noSpaceDisarmed:
-      return 'every member is well below its quota: NOSPACE is disarmed, and a key of our own was put to prove it';
+      return 'every member is well below its quota: NOSPACE is disarmed, and a test write succeeded';
     case LOG_MESSAGES.maintenanceRefused:
-      return `nothing is defragmented: ${(line['refusals'] as readonly { message: string }[]).map(({ message }) => message).join('; ')}`;
-    // At this pace a slot now and then finds the backup before it still at work; the daemon counts that, the story need not.
+      return `defragmentation was refused: ${(line['refusals'] as readonly { message: string }[]).map(({ message }) => message).join('; ')}`;
+    // At this interval, a backup is sometimes still running when the next one is due. The daemon counts that, but the
+    // demo need not show it.
     case LOG_MESSAGES.backupSkipped:
     // The demo itself stops the daemon.
     case LOG_MESSAGES.backupStopped:
       return undefined;
     default:
-      return line.level === 'warn' || line.level === 'error' ? `the daemon says: ${line.message}` : undefined;
+      return line.level === 'warn' || line.level === 'error' ? `the daemon logged: ${line.message}` : undefined;
   }
 }
 
 function provenance(members: unknown): string {
-  return Array.isArray(members) ? `proved: HashKV of the file and of ${members.join(', ')} are the same` : 'not proved';
+  return Array.isArray(members) ? `proved: its hash matches HashKV on ${members.join(', ')}` : 'not proved';
 }
 
 function word(line: LogLine, field: string): string {
@@ -379,7 +379,7 @@ function kilobytes(value: unknown): string {
 }
 
 async function leaveRunning(cluster: Cluster, { gateway, azurite }: Servers, config: DemoConfig, signal: AbortSignal): Promise<void> {
-  title('Left running; Ctrl-C ends it');
+  title('The demo keeps running; press Ctrl-C to stop it');
   say(
     `etcd:     ETCDCTL_ENDPOINTS=${cluster.members
       .filter((member) => member.running())
@@ -393,7 +393,7 @@ async function leaveRunning(cluster: Cluster, { gateway, azurite }: Servers, con
   say(`ready:    http://${config.http}/readyz`);
   say(`try:      bin/etcd-warden status --config ${config.path}`);
   await new Promise<void>((resolve) => {
-    const alive = setInterval(() => {}, 60_000); // a promise alone does not keep the process
+    const alive = setInterval(() => {}, 60_000); // a pending promise alone does not keep the process alive
     signal.addEventListener('abort', () => {
       clearInterval(alive);
       resolve();

@@ -1,6 +1,6 @@
 const started = performance.now();
 
-/** One sentence, with the seconds since the start. */
+/** Prints one line, prefixed with the seconds since the start. */
 export function say(text: string): void {
   process.stdout.write(`${((performance.now() - started) / 1000).toFixed(1).padStart(6)} s  ${text}\n`);
 }

@@ -1,4 +1,4 @@
-/** `npm run soak -- --advice`: random disasters, and a driver that does what etcd-warden prints. */
+/** Implements `npm run soak -- --advice`: injects random disasters, and a driver follows the advice that etcd-warden prints. */
 import { chooseDisasters, play } from '../../test/support/advice/play.ts';
 import { errorText } from '../../test/support/advice/text.ts';
 import { seeded } from '../../test/support/random.ts';
@@ -6,7 +6,7 @@ import { say, title } from '../demo/say.ts';
 
 /** @returns whether all clusters were repaired */
 export async function soakAdvice({ minutes, seed }: { readonly minutes: number; readonly seed: number }): Promise<boolean> {
-  title(`Disasters for ${minutes} minutes; again with --advice --seed ${seed}`);
+  title(`Injecting disasters for ${minutes} minutes; reproduce with --advice --seed ${seed}`);
   const endMs = performance.now() + minutes * 60_000;
   const failed: string[] = [];
   let round = 0;

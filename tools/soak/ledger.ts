@@ -1,6 +1,9 @@
-/** What a soak demands: each slot of the schedule has a backup on every store that was healthy then. Pure. */
+/**
+ * The invariant of the soak test: every schedule slot has a backup on every store that was healthy during that slot.
+ * This module is pure.
+ */
 
-/** Something that a store was not healthy through. */
+/** A period in which a store was unhealthy. */
 export interface Harm {
   readonly store: string;
   readonly fromMs: number;
@@ -9,7 +12,7 @@ export interface Harm {
 
 export interface TakenBackup {
   readonly timeMs: number;
-  /** That hold it whole. */
+  /** The stores that have a complete copy. */
   readonly stores: readonly string[];
 }
 
@@ -24,13 +27,16 @@ export interface Ledger {
 
 export interface StoreVerdict {
   readonly store: string;
-  /** Slots through which the store was healthy. */
+  /** The number of slots during which the store was healthy. */
   readonly owed: number;
-  /** Those of them without a backup on it. */
+  /** The healthy slots that have no backup on the store. */
   readonly missing: readonly number[];
 }
 
-/** A slot lasts until the next one: a backup that began later belongs to that one, and a store that was harmed at any time of it is excused. */
+/**
+ * A slot lasts until the next slot starts, and a backup belongs to the slot in which it started. A store is excused if
+ * it had an outage at any time during the slot.
+ */
 export function judge({ stores, fromMs, toMs, everyMs, harms, backups }: Ledger): StoreVerdict[] {
   const slots: number[] = [];
   for (let slot = Math.ceil(fromMs / everyMs) * everyMs; slot + everyMs <= toMs; slot += everyMs) slots.push(slot);

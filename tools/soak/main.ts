@@ -1,6 +1,7 @@
 /**
- * `npm run soak`: a daemon among random mishaps of stores, clients, members and reloads. In the end each slot of its schedule must have a backup
- * on every store that was healthy, and recorded changes must give the data that the cluster had. The seed chooses the mishaps and how long they last; how they meet depends on the machine.
+ * Implements `npm run soak`: runs a daemon while random faults hit stores, clients, members and reloads. At the end,
+ * every schedule slot must have a backup on every store that was healthy, and the change log must reproduce the
+ * cluster's data. The seed determines the faults and their durations; how they overlap depends on the host.
  */
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -47,7 +48,7 @@ function optionsOf(words: string[]): Options {
 async function main(options: Options): Promise<boolean> {
   const { minutes, seed, everySeconds, lanes } = options;
   const everyMs = everySeconds * 1_000;
-  title(`A soak of ${minutes} minutes, a backup every ${everySeconds} s; again with --seed ${seed}`);
+  title(`Soak test of ${minutes} minutes with a backup every ${everySeconds} s; reproduce with --seed ${seed}`);
   const interrupted = new AbortController();
   process.once('SIGINT', () => interrupted.abort());
   process.once('SIGTERM', () => interrupted.abort());
@@ -56,7 +57,7 @@ async function main(options: Options): Promise<boolean> {
   const failed = new AbortController();
   const signal = AbortSignal.any([interrupted.signal, failed.signal, AbortSignal.timeout(minutes * 60_000)]);
   const fromMs = Date.now();
-  // No restore can reach a moment before the first backup.
+  // No restore can reach a point in time before the first backup.
   await untilRecorded(world, 1n);
   const remembering = rememberHashes(world, seeded(seed), signal);
   try {
@@ -66,12 +67,12 @@ async function main(options: Options): Promise<boolean> {
   }
   const hashes = await remembering;
   const toMs = Date.now();
-  title('No more mishaps; the last backups end');
+  title('Fault injection has stopped; waiting for the last backups');
   await pass(2 * everyMs, interrupted.signal);
   await writer.stop();
-  title('Building moments from recorded changes');
+  title('Rebuilding revisions from the change log');
   const { equal, inGaps, violations } = await compareMoments(world, hashes);
-  say(`${equal} revisions have the hash that the members had, ${inGaps} are in a gap that is named, ${violations.length} VIOLATIONS`);
+  say(`${equal} revisions match the members' hash, ${inGaps} are in a reported gap, ${violations.length} VIOLATIONS`);
   world.findings.push(...violations);
   const backups = await listed(world);
   const verdicts = judge({ stores: [DISK, BUCKET], fromMs, toMs, everyMs, harms: world.harms, backups });
@@ -88,21 +89,21 @@ async function listed({ daemon }: World): Promise<TakenBackup[]> {
 }
 
 function report({ daemon, findings }: World, verdicts: readonly StoreVerdict[], backups: readonly TakenBackup[]): boolean {
-  title('What came of it');
+  title('Results');
   for (const { store, owed, missing } of verdicts) {
-    say(`${store}: healthy through ${owed} slots, ${owed - missing.length} of them have a backup`);
+    say(`${store}: healthy during ${owed} slots, ${owed - missing.length} of which have a backup`);
     for (const slot of missing) say(`  MISSING: ${new Date(slot).toISOString()}`);
   }
   const behind = backups.filter(({ stores }) => stores.length < verdicts.length).length;
-  say(`${backups.length} backups, ${behind} of them not on every store yet`);
-  say(`the daemon needed ${/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${daemon.pid}/status`, 'utf8'))?.[1] ?? '?'} kB at the most`);
+  say(`${backups.length} backups, ${behind} of which are not on every store yet`);
+  say(`peak RSS of the daemon: ${/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${daemon.pid}/status`, 'utf8'))?.[1] ?? '?'} kB`);
   for (const finding of findings) say(`FOUND: ${finding}`);
   const held = findings.length === 0 && verdicts.every(({ missing }) => missing.length === 0);
   if (!held) {
-    // The folder of the soak goes with it; the log is what tells why.
+    // The soak directory is deleted on exit, so save the log that explains the failure elsewhere.
     const log = join(mkdtempSync(join(tmpdir(), 'etcd-warden-soak-')), 'daemon.log');
     writeFileSync(log, daemon.output());
-    say(`the daemon's log: ${log}`);
+    say(`daemon log: ${log}`);
   }
   return held;
 }

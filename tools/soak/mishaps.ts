@@ -1,4 +1,4 @@
-/** What goes wrong in a soak. Each lane has one mishap at a time; the lanes overlap. */
+/** The faults that the soak test injects. Each lane injects one fault at a time, and the lanes run concurrently. */
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { connect, type Socket } from 'node:net';
@@ -14,7 +14,7 @@ import { say } from '../demo/say.ts';
 import { program } from '../programs.ts';
 import { BUCKET, DISK, HOSTS, TOKEN, type World } from './world.ts';
 
-/** @param ms how long it lasts, where that is a matter of choice */
+/** @param ms the duration, for faults whose duration can be chosen */
 type Mishap = (world: World, random: Random, ms: number, signal: AbortSignal) => Promise<void>;
 
 const VERBS: readonly S3Verb[] = [
@@ -22,26 +22,27 @@ const VERBS: readonly S3Verb[] = [
   ...(['ListUploads', 'Get', 'Head', 'List', 'Delete', 'DeleteMany', 'Other'] as const),
 ];
 const SLOW_MS = 70_000;
-/** A daemon on a busy machine; the mishaps of the issue took minutes. */
+/** This allows for a daemon on a busy host. The failures that it must detect blocked the daemon for minutes. */
 const ANSWER_MS = 10_000;
 
 export const LANES: Readonly<Record<string, Readonly<Record<string, Mishap>>>> = {
   stores: {
-    // What was asked before the end still waits its time.
-    'the bucket needs 70 s for each answer': (world, _random, ms, signal) => spoilBucket(world, { delayMs: SLOW_MS }, ms, signal, SLOW_MS),
-    'the bucket answers 503': (world, _random, ms, signal) => spoilBucket(world, { status: 503, code: 'SlowDown' }, ms, signal),
+    // Requests that arrive before the fault is cleared still get the full delay.
+    'the bucket takes 70 s for each response': (world, _random, ms, signal) =>
+      spoilBucket(world, { delayMs: SLOW_MS }, ms, signal, SLOW_MS),
+    'the bucket responds with 503': (world, _random, ms, signal) => spoilBucket(world, { status: 503, code: 'SlowDown' }, ms, signal),
     'the bucket resets connections': (world, _random, ms, signal) => spoilBucket(world, 'reset-before', ms, signal),
-    'the bucket does not answer': (world, _random, ms, signal) => spoilBucket(world, 'stall', ms, signal),
-    'the disk is gone': (world, _random, ms, signal) => unmount(world, false, ms, signal),
-    'the disk is not mounted: its folder is empty': (world, _random, ms, signal) => unmount(world, true, ms, signal),
+    'the bucket does not respond': (world, _random, ms, signal) => spoilBucket(world, 'stall', ms, signal),
+    'the disk is missing': (world, _random, ms, signal) => unmount(world, false, ms, signal),
+    'the disk is not mounted: its directory is empty': (world, _random, ms, signal) => unmount(world, true, ms, signal),
   },
   clients: {
-    'clients say nothing to the API': (world, _random, ms, signal) =>
+    'clients connect to the API and send nothing': (world, _random, ms, signal) =>
       crowd(world, { port: world.current.apiPort, clients: 20, text: '' }, ms, signal),
     '300 idle connections': (world, _random, ms, signal) => crowd(world, { port: probesOf(world), clients: 300, text: '' }, ms, signal),
-    '50 clients with 2 000 requests for the metrics each': (world, _random, ms, signal) =>
+    '50 clients send 2 000 metrics requests each': (world, _random, ms, signal) =>
       crowd(world, { port: probesOf(world), clients: 50, text: 'GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(2_000) }, ms, signal),
-    'headers that never end': (world, _random, ms, signal) =>
+    'clients never finish their headers': (world, _random, ms, signal) =>
       crowd(world, { port: probesOf(world), clients: 20, text: 'GET /metrics HTTP/1.1\r\nX: ' }, ms, signal),
   },
   members: {
@@ -57,7 +58,7 @@ export const LANES: Readonly<Record<string, Readonly<Record<string, Mishap>>>> =
       await pass(ms, signal);
       await leader.restart();
     },
-    'a member stands still': async ({ cluster }, random, ms, signal) => {
+    'a member hangs': async ({ cluster }, random, ms, signal) => {
       const member = cluster.members[random.below(3)]!;
       member.pause();
       await pass(ms, signal);
@@ -75,24 +76,24 @@ export const LANES: Readonly<Record<string, Readonly<Record<string, Mishap>>>> =
     'a member is killed, and its disk is read': readDisk,
   },
   reloads: {
-    'another host for the API': (world, random) => reload(world, { ...world.current, host: HOSTS[random.below(HOSTS.length)]! }),
-    'another port for the API': (world) =>
+    'the API host name changes': (world, random) => reload(world, { ...world.current, host: HOSTS[random.below(HOSTS.length)]! }),
+    'the API port changes': (world) =>
       reload(world, { ...world.current, apiPort: world.apiPorts.find((port) => port !== world.current.apiPort)! }),
-    'a bad configuration': async (world, _random, ms, signal) => {
+    'the configuration is invalid': async (world, _random, ms, signal) => {
       world.daemon.reload('clusters: 7');
       await pass(Math.min(ms, 5_000), signal);
       await reload(world, world.current);
     },
-    // Here, since a reload refuses a configuration whose token is spoilt.
-    'the token is spoilt': spoilToken,
-    'five reloads at once': async (world) => {
+    // This fault is in this lane because a reload rejects a configuration with a corrupt token.
+    'the token file is corrupt': spoilToken,
+    'five reloads in quick succession': async (world) => {
       for (let count = 0; count < 5; count += 1) world.daemon.reload(world.config(world.current));
       await reload(world, world.current);
     },
   },
 };
 
-/** One mishap after the other, with pauses, until the signal. */
+/** Injects one fault after another, with pauses, until the signal aborts. */
 export async function runLane(
   lane: string,
   world: World,
@@ -112,11 +113,11 @@ export async function runLane(
     if (signal.aborted) return;
     say(`${lane}: ${name}`);
     await mishap(world, random, ms, signal);
-    say(`${lane}: over`);
+    say(`${lane}: fault cleared`);
   }
 }
 
-/** A restore must find all that the member had told before it was killed. */
+/** A restore must find every revision that the member reported before it was killed. */
 async function readDisk({ cluster, findings }: World, random: Random): Promise<void> {
   const member = cluster.members[random.below(3)]!;
   const { revision } = await member.status();
@@ -127,7 +128,7 @@ async function readDisk({ cluster, findings }: World, random: Random): Promise<v
   const { code, stderr } = await runWarden(['export', member.dataDir, file, '--etcd', etcd, '--state-dir', folder]);
   const found = code === 0 ? (await snapshotStatus(file)).revision : 0;
   if (BigInt(found) < revision)
-    findings.push(`the disk of ${member.name} gave revision ${found} instead of at least ${revision} (exit code ${code}): ${stderr}`);
+    findings.push(`the disk of ${member.name} yielded revision ${found} instead of at least ${revision} (exit code ${code}): ${stderr}`);
   removeFolder(folder);
   await member.restart();
 }
@@ -137,7 +138,7 @@ async function replaceMember({ cluster }: World, random: Random): Promise<void> 
   const { memberId } = await member.status();
   await member.kill('SIGKILL');
   const isListed = async (text: string): Promise<boolean> => (await cluster.etcdctl(['member', 'list'])).includes(text);
-  /** A request during an election can be lost, and can still have succeeded. */
+  /** During an election, a request can be lost, or can succeed without a response. */
   const repeat = async (words: readonly string[], isDone: () => Promise<boolean>): Promise<void> => {
     do {
       await cluster.leader();
@@ -167,7 +168,7 @@ async function unmount(world: World, empty: boolean, ms: number, signal: AbortSi
   if (empty) mkdirSync(world.disk, { mode: 0o700 });
   await pass(ms, signal);
   if (existsSync(world.disk)) {
-    if (!empty) world.findings.push('a folder was made in the place of the disk that was gone');
+    if (!empty) world.findings.push('a directory was created in place of the missing disk');
     renameSync(world.disk, `${world.disk}-below-${fromMs}`);
   }
   renameSync(away, world.disk);
@@ -177,16 +178,16 @@ async function unmount(world: World, empty: boolean, ms: number, signal: AbortSi
 interface Crowd {
   readonly port: number;
   readonly clients: number;
-  /** What each of them sends. */
+  /** The data that each client sends. */
   readonly text: string;
 }
 
-/** While they are there, a probe is answered. */
+/** Checks that the daemon responds to a probe while many clients are connected. */
 async function crowd(world: World, { port, clients, text }: Crowd, ms: number, signal: AbortSignal): Promise<void> {
   const sockets: Socket[] = [];
   for (let client = 0; client < clients; client += 1) {
     const socket = connect(port, '127.0.0.1', () => socket.write(text));
-    socket.on('error', () => {}); // it may be closed for another client
+    socket.on('error', () => {}); // the daemon may close it in favor of another client
     socket.resume();
     sockets.push(socket);
   }
@@ -197,14 +198,15 @@ async function crowd(world: World, { port, clients, text }: Crowd, ms: number, s
     (error: unknown) => String(error),
   );
   const tookMs = Math.round(performance.now() - begin);
-  if (status !== 200 || tookMs > ANSWER_MS) world.findings.push(`/healthz answered ${status} after ${tookMs} ms to a crowd of ${clients}`);
+  if (status !== 200 || tookMs > ANSWER_MS)
+    world.findings.push(`/healthz returned ${status} after ${tookMs} ms with ${clients} clients connected`);
   await pass(ms, signal);
   for (const socket of sockets) socket.destroy();
 }
 
 async function spoilToken(world: World, random: Random, ms: number, signal: AbortSignal): Promise<void> {
   const spoilt = ['abc', '', `${TOKEN} \r\n\r\n`, `\uFEFF${TOKEN}`][random.below(4)]!;
-  // An old token is there once the daemon has read it.
+  // The daemon can fall back to the old token only after it has read it.
   await answers(world);
   writeFileSync(world.tokenFile, spoilt);
   await answers(world);
@@ -218,7 +220,7 @@ async function reload(world: World, changes: World['current']): Promise<void> {
   await answers(world);
 }
 
-/** The API answers at its address, to its host name and with its token; a reload may still be under way. */
+/** Checks that the API responds at its address, with its host name and token. A reload may still be in progress. */
 async function answers(world: World): Promise<void> {
   const { apiPort, host } = world.current;
   const until = performance.now() + ANSWER_MS;
@@ -228,7 +230,7 @@ async function answers(world: World): Promise<void> {
     if (answer === 200 || world.current.apiPort !== apiPort || world.current.host !== host) return;
     await delay(200);
   } while (performance.now() < until);
-  world.findings.push(`the API answered ${answer} at port ${apiPort} to ${host} for ${ANSWER_MS / 1000} s`);
+  world.findings.push(`the API kept returning ${answer} on port ${apiPort} for host ${host} for ${ANSWER_MS / 1000} s`);
 }
 
 function call({ current, ca }: World): Promise<number | string> {
@@ -247,7 +249,7 @@ function probesOf({ daemon }: World): number {
   return Number(new URL(daemon.url).port);
 }
 
-/** Ends early, and without an error, when the soak does: a mishap must still be undone. */
+/** Returns early and without an error when the soak test stops, because the fault must still be undone. */
 export async function pass(ms: number, signal: AbortSignal): Promise<void> {
   await delay(ms, undefined, { signal }).catch(() => undefined);
 }

@@ -1,6 +1,6 @@
 /**
- * The invariant of recorded changes: built at revision R, the database has the hash that the cluster had at R. During the
- * mishaps the members are asked for hashes, and in the end the same revisions are built from the stores.
+ * The invariant of the change log: a database built at revision R has the hash that the cluster had at R. The soak test
+ * collects hashes from the members while it injects faults, and finally builds the same revisions from the stores.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,14 +18,14 @@ import { pass } from './mishaps.ts';
 import type { World } from './world.ts';
 
 const EVERY_MS = 20_000;
-/** Each takes some seconds to build. */
+/** Each revision takes a few seconds to build. */
 const MOST_BUILT = 40;
 
 export interface SeenHash extends Pick<MemberHash, 'hash' | 'compactRevision'> {
   readonly revision: bigint;
 }
 
-/** Ends with the signal. A member that is killed or stands still gives no hash. */
+/** Collects hashes until the signal aborts. A killed or hung member returns no hash. */
 export async function rememberHashes({ cluster }: World, random: Random, signal: AbortSignal, everyMs = EVERY_MS): Promise<SeenHash[]> {
   const seen: SeenHash[] = [];
   while (!signal.aborted) {
@@ -48,13 +48,13 @@ interface Gap {
 
 export interface Compared {
   readonly equal: number;
-  /** In a gap that `status` names. */
+  /** The number of revisions in a gap that `status` reports. */
   readonly inGaps: number;
-  /** A sentence for each violation. */
+  /** One sentence per violation. */
   readonly violations: readonly string[];
 }
 
-/** The last recorded changes reach the stores some seconds after a mishap ends. */
+/** The newest change log segments reach the stores a few seconds after a fault is cleared. */
 export async function untilRecorded({ daemon }: World, revision: bigint): Promise<void> {
   const holds = async (): Promise<boolean> => {
     const listed = await runWarden(['list', '--config', daemon.configFile, '--json']);
@@ -64,7 +64,7 @@ export async function untilRecorded({ daemon }: World, revision: bigint): Promis
   await until(holds, `revision ${revision} did not reach a store`, { everyMs: 1_000 });
 }
 
-/** Builds some of the revisions, spread over the whole time. */
+/** Builds a sample of the revisions, spread over the whole run. */
 export async function compareMoments({ daemon, cluster }: World, seen: readonly SeenHash[], most = MOST_BUILT): Promise<Compared> {
   const folder = temporaryFolder('soak-moments');
   const config = ['--config', daemon.configFile];
@@ -87,7 +87,7 @@ export async function compareMoments({ daemon, cluster }: World, seen: readonly 
       const db = await openBolt(inMemory(bytes.subarray(0, bytes.length - 32)));
       const found = await hashKv(await recordsOf(db), { revision, compactRevision });
       if (found === hash) equal += 1;
-      else violations.push(`revision ${revision} has the hash ${found}, but ${cluster.members.length} members had ${hash}`);
+      else violations.push(`revision ${revision} has hash ${found}, but ${cluster.members.length} members had ${hash}`);
       removeFolder(file);
     }
   } finally {

@@ -1,4 +1,4 @@
-/** What a soak runs: three members of etcd, a folder and an S3 server behind a proxy that misbehaves on demand, and the daemon. */
+/** The testbed of the soak test: three etcd members, a local store, an S3 server behind a fault-injecting proxy, and the daemon. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createAuthority } from '../../test/support/certificates.ts';
@@ -14,10 +14,10 @@ export const DISK = 'disk';
 export const BUCKET = 'bucket';
 export const TOKEN = 'soak-token-soak-token';
 
-/** By which callers may name the API, one at a time. */
+/** The host names that callers may use for the API. One is valid at a time. */
 export const HOSTS: readonly string[] = ['a.example', 'b.example', 'c.example', 'd.example'];
 
-/** What reloads change. */
+/** The settings that reloads change. */
 export interface Changes {
   readonly apiPort: number;
   readonly host: string;
@@ -27,16 +27,16 @@ export interface World extends AsyncDisposable {
   readonly cluster: Cluster;
   readonly s3: S3FaultProxy;
   readonly daemon: Daemon;
-  /** The folder of the store `disk`. */
+  /** The directory of the store `disk`. */
   readonly disk: string;
   readonly tokenFile: string;
-  /** The API's certificate is of this authority. */
+  /** The CA that issued the API's certificate. */
   readonly ca: string;
   readonly apiPorts: readonly number[];
   readonly harms: Harm[];
-  /** Sentences about what went wrong beside the backups. */
+  /** Descriptions of the failures other than missing backups. */
   readonly findings: string[];
-  /** What the API listens on now. */
+  /** The API's current address. */
   current: Changes;
   config(changes: Changes): WardenConfig;
 }

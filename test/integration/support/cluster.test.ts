@@ -15,7 +15,7 @@ const folder = temporaryFolder('cluster-test');
 afterAll(() => removeFolder(folder));
 
 describe('the test cluster', () => {
-  test.each(minorsUnderTest())('etcd %s starts with TLS and authentication, and takes keys', async (minor) => {
+  test.each(minorsUnderTest())('etcd %s starts with TLS and authentication, and stores keys', async (minor) => {
     const { tls } = writeCertificates(folder, { clientCertRequired: true });
     await using cluster = await startCluster({ minor, tls, auth: true });
     const { revision } = await cluster.fill({ keys: 250, valueBytes: 1_000 });
@@ -24,14 +24,14 @@ describe('the test cluster', () => {
     expect((await cluster.members[0]!.status()).version).toMatch(`${minor}.`);
   });
 
-  test('three members go on without their leader, and it comes back', async () => {
+  test('three members keep working when their leader is killed, and the old leader rejoins', async () => {
     await using cluster = await startCluster({ minor: '3.6', members: 3 });
-    // The writer uses the first member as long as it answers, and must notice that it is gone.
+    // The writer uses the first member as long as it responds, and must notice that it is down.
     const leader = cluster.members[0]!;
     const elected = await cluster.leader();
     const { memberId } = await leader.status();
     if (elected !== leader) await elected.rpc.call('etcdserverpb.Maintenance/MoveLeader', encode([1, memberId]));
-    await until(async () => (await cluster.leader()) === leader, 'the leadership did not move');
+    await until(async () => (await cluster.leader()) === leader, 'leadership was not transferred');
     const writer = cluster.writer();
     await until(() => writer.counters().written > 0, 'nothing was written');
     await leader.kill();
@@ -41,14 +41,14 @@ describe('the test cluster', () => {
     const before = writer.counters().written;
     await until(() => writer.counters().written > before + 10, 'no writes without the old leader');
     await leader.restart();
-    // It follows, unless the machine stood still and there was one more election.
+    // The old leader is now a follower, unless the host stalled and caused another election.
     expect((await leader.status()).leader).toBe((await (await cluster.leader()).status()).memberId);
     const { failed, longestGapMs } = await writer.stop();
     expect(failed).toBeGreaterThan(0);
     expect(longestGapMs).toBeGreaterThan(500);
   });
 
-  test('a paused member answers nothing until it is resumed', async () => {
+  test('a paused member does not respond until it is resumed', async () => {
     await using cluster = await startCluster({ minor: '3.6' });
     const [member] = cluster.members as [(typeof cluster.members)[number]];
     member.pause();
@@ -59,7 +59,7 @@ describe('the test cluster', () => {
     expect((await member.status()).leader).not.toBe(0n);
   });
 
-  test('alarms are raised by hand or by a full quota, and a restart goes through them', async () => {
+  test('alarms are raised manually or by an exhausted quota, and survive a restart', async () => {
     await using cluster = await startCluster({ minor: '3.4', quotaBackendBytes: 4 * 1024 * 1024 });
     const [member] = cluster.members as [(typeof cluster.members)[number]];
     const { memberId } = await member.status();
@@ -80,7 +80,7 @@ describe('the test cluster', () => {
     expect(await learner.status()).toMatchObject({ isLearner: false });
   });
 
-  test('certificates that are expired, for another name or from another authority are refused', async () => {
+  test('certificates that have expired, have a different name or come from a different CA are rejected', async () => {
     const { tls, write, authority, strangeCaFile } = writeCertificates(folder);
     async function attempt(serverCertificate: { certFile: string; keyFile: string }, caFile = tls.caFile): Promise<string> {
       const server = { ...tls, serverCertFile: serverCertificate.certFile, serverKeyFile: serverCertificate.keyFile };
@@ -112,7 +112,7 @@ describe('the test cluster', () => {
     expect(await attempt(write('forged', createAuthority().issue({ commonName: 'etcd', names })))).toMatch(/certificate/);
   });
 
-  test('one that does not start is begun anew once, and the logs of both are told when that fails too', async () => {
+  test('a cluster that fails to start is retried once, and a second failure reports the logs of both attempts', async () => {
     const etcdctl = program('etcdctl', '3.6');
     function script(name: string, text: string): string {
       const path = join(folder, name);

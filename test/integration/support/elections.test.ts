@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { patiently } from '../../support/elections.ts';
 
-/** Says each of these once, then its last word for ever. */
+/** Returns a fake member that gives each reply once and then repeats the last one. Any reply but `well` is thrown as an error. */
 function saying(...words: readonly string[]): { ask: () => Promise<string>; asked: () => number } {
   let asked = 0;
   return {
@@ -14,8 +14,8 @@ function saying(...words: readonly string[]): { ask: () => Promise<string>; aske
   };
 }
 
-describe('asking while a cluster elects', () => {
-  test('what did nothing is asked again, whatever it is', async () => {
+describe('retries during a leader election', () => {
+  test('any request is retried if it had no effect', async () => {
     const member = saying(
       '2 UNKNOWN: raft proposal dropped',
       '14 UNAVAILABLE: etcdserver: no leader',
@@ -26,7 +26,7 @@ describe('asking while a cluster elects', () => {
     expect(member.asked()).toBe(4);
   });
 
-  test('what may have done something is asked again only where it reads', async () => {
+  test('a request that may have had an effect is retried only if it is a read', async () => {
     for (const word of ['14 UNAVAILABLE: etcdserver: leader changed', '4 DEADLINE_EXCEEDED: Deadline exceeded after 1s']) {
       expect(await patiently(saying(word, 'well').ask, { everyMs: 1 })).toBe('well');
       const member = saying(word, 'well');
@@ -35,7 +35,7 @@ describe('asking while a cluster elects', () => {
     }
   });
 
-  test('any other refusal is told at once, and one that does not end is told in time', async () => {
+  test('any other error is reported immediately, and a persistent one after the timeout', async () => {
     const refused = saying('3 INVALID_ARGUMENT: etcdserver: user name is empty');
     await expect(patiently(refused.ask)).rejects.toThrow('user name is empty');
     expect(refused.asked()).toBe(1);

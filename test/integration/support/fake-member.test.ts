@@ -13,7 +13,7 @@ import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 import { bytes, decode, integer, text } from '../../support/wire.ts';
 
 const folder = temporaryFolder('fake-member');
-// etcdctl knows a trailer by the length: a multiple of 512, and 32.
+// etcdctl detects the trailer by the file length: a multiple of 512, plus 32.
 const database = seeded(1).fill(Buffer.alloc(196 * 512));
 const hash = createHash('sha256').update(database).digest();
 let fake: FakeMember;
@@ -21,7 +21,7 @@ let fake: FakeMember;
 afterEach(() => fake.close());
 afterAll(() => removeFolder(folder));
 
-/** Every message of one Snapshot call, and how it ended. */
+/** Returns all messages of one Snapshot call, and its final status. */
 async function play(script: Partial<SnapshotScript>, limit = Infinity): Promise<{ data: Buffer; remaining: number[]; end: string }> {
   fake = await startFakeMember({ snapshot: { database, ...script } });
   const client = new Client(new URL(fake.endpoint).host, credentials.createInsecure());
@@ -43,7 +43,7 @@ async function play(script: Partial<SnapshotScript>, limit = Infinity): Promise<
 }
 
 describe('the fake member', () => {
-  test('streams what etcdctl takes for a snapshot, and etcdctl refuses it without its trailer', async () => {
+  test('streams a snapshot that etcdctl accepts, unless the trailer is missing', async () => {
     fake = await startFakeMember({ snapshot: { database, version: '3.6.0' } });
     const file = join(folder, 'taken.db');
     const save = [`--endpoints=${fake.endpoint}`, 'snapshot', 'save', file];
@@ -53,7 +53,7 @@ describe('the fake member', () => {
     await expect(run(program('etcdctl', '3.6'), save)).rejects.toThrow(/sha256/);
   });
 
-  test('counts down what remains, in blobs of 32 KiB', async () => {
+  test('counts down the remaining bytes in blobs of 32 KiB', async () => {
     const { data, remaining, end } = await play({});
     expect([data.length, end]).toEqual([100_384, 'OK']);
     expect(remaining).toEqual([67_584, 34_816, 2_048, 0, 0]);
@@ -63,27 +63,27 @@ describe('the fake member', () => {
     ['a stream without its trailer', { omitTrailer: true }, 100_352, 'OK'],
     ['one byte fewer than announced', { dropBytes: 1 }, 100_383, 'OK'],
     ['one byte more than announced', { dropBytes: -1 }, 100_385, 'OK'],
-    ['an orderly end in the middle', { endAt: 50_000 }, 50_000, 'OK'],
-    ['a failure in the middle', { failAt: { bytes: 50_000 } }, 50_000, 'UNAVAILABLE'],
-    ['a failure of a given kind at the start', { failAt: { bytes: 0, code: Code.PERMISSION_DENIED } }, 0, 'PERMISSION_DENIED'],
-  ])('plays %s', async (_, script, length, ending) => {
+    ['a clean end in the middle of the stream', { endAt: 50_000 }, 50_000, 'OK'],
+    ['a failure in the middle of the stream', { failAt: { bytes: 50_000 } }, 50_000, 'UNAVAILABLE'],
+    ['a failure with a given code at the start', { failAt: { bytes: 0, code: Code.PERMISSION_DENIED } }, 0, 'PERMISSION_DENIED'],
+  ])('simulates %s', async (_, script, length, ending) => {
     const { data, end } = await play(script);
     expect([data.length, end]).toEqual([length, ending]);
   });
 
-  test('plays a wrong trailer and a remaining count that never moves', async () => {
+  test('simulates a wrong trailer and a remaining count that never changes', async () => {
     const { data, remaining } = await play({ trailer: Buffer.alloc(32, 1), constantRemaining: 7 });
     expect(data.subarray(-32)).toEqual(Buffer.alloc(32, 1));
     expect(new Set(remaining)).toEqual(new Set([7]));
   });
 
-  test('spins with empty blobs until the client goes', async () => {
+  test('sends empty blobs until the client cancels', async () => {
     const { data, end } = await play({ emptyBlobs: Infinity, emptyAt: 40_000 }, 500);
     expect(end).toBe('CANCELLED');
     expect(data).toHaveLength(40_000);
   });
 
-  test('answers Status as it is told at that moment, and other calls with given answers or failures', async () => {
+  test('responds to Status with its current settings, and to other calls with the configured responses or failures', async () => {
     fake = await startFakeMember({ clusterId: 7n, name: 'odd', status: { version: '3.4.1' } });
     const rpc = connect(fake.endpoint);
     const status = await rpc.call('etcdserverpb.Maintenance/Status', Buffer.alloc(0));

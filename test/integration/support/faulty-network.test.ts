@@ -30,7 +30,7 @@ describe('the gRPC proxy of a member', () => {
   afterAll(() => rpc?.close());
   afterEach(() => proxy.heal());
 
-  test('passes calls, errors, streams and metrics, and is what the member advertises', async () => {
+  test('forwards calls, errors, streams and metrics, and is the address that the member advertises', async () => {
     expect(integer(await rpc.call(STATUS, EMPTY), 4)).not.toBe(0n);
     await expect(rpc.call('etcdserverpb.KV/Compact', encode([1, 1_000_000n]))).rejects.toThrow('required revision is a future revision');
     expect(await (await fetch(`${member.endpoint}/metrics`)).text()).toContain('etcd_server_has_leader 1');
@@ -39,7 +39,7 @@ describe('the gRPC proxy of a member', () => {
     await cluster.etcdctl(['snapshot', 'save', `${member.dataDir}.snapshot`], { endpoints: [member.endpoint] });
   });
 
-  test('holds an answer that the member has given long ago, and counts calls', async () => {
+  test('holds back a response that the member has already sent, and counts calls', async () => {
     const before = proxy.calls(DEFRAGMENT);
     const held = proxy.hold(DEFRAGMENT);
     let done = false;
@@ -52,7 +52,7 @@ describe('the gRPC proxy of a member', () => {
     expect(proxy.calls(DEFRAGMENT)).toBe(before + 1);
   });
 
-  test('answers in place of the member, resets instead of the answer, and waits before it asks', async () => {
+  test('responds in place of the member, resets the stream instead of responding, and delays a request', async () => {
     proxy.intercept(STATUS, { instead: { code: 7, message: 'etcdserver: permission denied' } });
     await expect(rpc.call(STATUS, EMPTY)).rejects.toThrow('7 PERMISSION_DENIED: etcdserver: permission denied');
     proxy.intercept(STATUS, { cut: true });
@@ -69,23 +69,23 @@ describe('the gRPC proxy of a member', () => {
     expect(asked).toBe(true);
   });
 
-  test('closes the metrics alone', async () => {
+  test('closes only the metrics endpoint', async () => {
     proxy.closeMetrics();
     await expect(fetch(`${member.endpoint}/metrics`)).rejects.toThrow('fetch failed');
     await rpc.call(STATUS, EMPTY);
   });
 });
 
-test('an isolated leader answers clients while the others elect another, and comes back', async () => {
+test('an isolated leader responds to clients while the other members elect a new leader, and then rejoins', async () => {
   const lost = await cluster.leader();
   const { memberId, raftTerm } = await lost.status();
   await cluster.isolate(lost);
-  await until(async () => (await lost.status()).leader === 0n, 'it still thinks that somebody leads');
+  await until(async () => (await lost.status()).leader === 0n, 'the isolated member still reports a leader');
   const others = cluster.members.filter((member) => member !== lost);
   await until(async () => {
     const leaders = await Promise.all(others.map(async (member) => (await member.status()).leader));
     return leaders.every((leader) => leader !== 0n && leader !== memberId);
-  }, 'the others have elected nobody');
+  }, 'the other members have not elected a leader');
   await others[0]!.rpc.call('etcdserverpb.KV/Put', encode([1, 'during'], [2, 'x']));
   cluster.healNetwork();
   await lost.waitHealthy();

@@ -1,4 +1,4 @@
-/** The pure parts of `test/support/pods`. Its processes are tested by the restores that need them. */
+/** Tests the pure parts of `test/support/pods`. Its processes are covered by the restore tests that use them. */
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -26,7 +26,7 @@ const objects: Objects = {
   secret: async (name) => (name === 'login' ? { password: Buffer.from('a$$b') } : undefined),
 };
 
-describe('variables', () => {
+describe('environment variables', () => {
   test.each([
     ['$(A).etcd:$(A)', 'x.etcd:x'],
     ['$$(A) costs $$5', '$(A) costs $5'],
@@ -36,7 +36,7 @@ describe('variables', () => {
     expect(expand(text, { A: 'x' })).toBe(expected);
   });
 
-  test('come from fields of the pod, ConfigMaps, Secrets, Services, and those before them', async () => {
+  test('come from pod fields, ConfigMaps, Secrets, Services and earlier variables', async () => {
     const container = {
       envFrom: [{ prefix: 'MY_', configMapRef: { name: 'settings' } }, { secretRef: { name: 'missing', optional: true } }],
       env: [
@@ -65,19 +65,19 @@ describe('variables', () => {
     expect(without).toEqual({});
   });
 
-  test('of a missing Secret keep a container from starting', async () => {
+  test('that refer to a missing Secret prevent the container from starting', async () => {
     const env = [{ name: 'TOKEN', valueFrom: { secretKeyRef: { name: 'missing', key: 'token' } } }];
     await expect(environmentOf({ env }, pod, '10.244.0.3', objects)).rejects.toThrow('missing has no key token for TOKEN');
   });
 });
 
-test('a pod is found by its own name below its headless Service, and by the names of its Services', () => {
+test('a pod resolves by its own name under its headless Service, and by the names of its Services', () => {
   const names = namesOf(pod, services);
   expect(names).toEqual(expect.arrayContaining(['etcd-1.etcd-headless', 'etcd-1.etcd-headless.shop.svc.cluster.local', 'my-etcd.shop']));
   expect(names.filter((name) => name.includes('other') || name.startsWith('etcd-1.my-etcd'))).toEqual([]);
 });
 
-test('each pod of a StatefulSet has a name and disks of its own', () => {
+test('each pod of a StatefulSet has its own name and PVCs', () => {
   const spec = {
     replicas: 3,
     serviceName: 'etcd-headless',
@@ -99,14 +99,14 @@ test('each pod of a StatefulSet has a name and disks of its own', () => {
   });
 });
 
-test('a Job tries again until a pod succeeds, its tries are used up, or an exit code is final', () => {
+test('a Job retries until a pod succeeds, the backoff limit is reached, or an exit code fails the Job', () => {
   const template = { spec: { containers: [] } };
   const rules = [{ action: 'FailJob', onExitCodes: { operator: 'In', values: [14] } }];
   const job = { spec: { backoffLimit: 1, template, podFailurePolicy: { rules } } };
   expect([[], [1], [1, 0], [1, 1], [14]].map((codes) => judge(job, codes))).toEqual(['again', 'again', 'complete', 'failed', 'failed']);
 });
 
-describe('the kubectl of the tests', () => {
+describe('the kubectl wrapper of the tests', () => {
   let folder: string;
 
   beforeAll(() => {

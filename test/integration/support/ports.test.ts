@@ -5,13 +5,13 @@ import { expect, test } from 'vitest';
 import { freePorts } from '../../support/ports.ts';
 import { guardProcess } from '../../support/watchdog.ts';
 
-test('a port is given once, to all requests at the same moment, in this process and in others', async () => {
+test('each port is allocated only once across concurrent requests, in this process and in others', async () => {
   const script = `
     import { freePorts } from '${join(import.meta.dirname, '../../support/ports.ts')}';
     process.stdout.write(JSON.stringify(await freePorts(1_000)) + '\\n');
     process.stdin.on('end', () => process.exit()).resume();
   `;
-  // A port is free again when its process ends, so these live until all ports are given.
+  // A port is released when its process exits, so these processes stay alive until all ports are allocated.
   const others = Array.from({ length: 2 }, () =>
     spawn(process.execPath, ['--input-type=module', '-e', script], { stdio: ['pipe', 'pipe', 'inherit'] }),
   );
@@ -21,7 +21,7 @@ test('a port is given once, to all requests at the same moment, in this process 
     for await (const chunk of stdout.iterator({ destroyOnReturn: false })) if ((line += String(chunk)).endsWith('\n')) break;
     return JSON.parse(line) as number[];
   };
-  // A quarter of all ports, in five requests: two of them would certainly meet.
+  // Five requests take a quarter of all ports, so without coordination two of them would certainly collide.
   const given = await Promise.all([...Array.from({ length: 3 }, () => freePorts(1_000)), ...others.map(portsOf)]);
   expect(new Set(given.flat()).size).toBe(5_000);
   const ends = others.map((child) => once(child, 'exit'));

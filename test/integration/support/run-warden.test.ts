@@ -9,7 +9,7 @@ const store = temporaryFolder('store');
 afterAll(() => removeFolder(store));
 
 describe('running etcd-warden', () => {
-  test("takes nothing from the caller's environment, and tells code, output and JSON apart", async () => {
+  test("inherits nothing from the caller's environment, and returns exit code, output and JSON separately", async () => {
     process.env['ETCDCTL_ENDPOINTS'] = 'http://127.0.0.1:1';
     await using cluster = await startCluster({ minor: '3.6' });
     const backup = await runWarden(['backup', '--json', '--to', store], { env: { ETCDCTL_ENDPOINTS: cluster.endpoints[0]! } });
@@ -21,7 +21,7 @@ describe('running etcd-warden', () => {
     expect(() => wrong.json()).toThrow('no JSON (exit code 2)');
   });
 
-  test('ends a command that takes too long', async () => {
+  test('kills a command that exceeds its timeout', async () => {
     const running = startWarden(['status', '--endpoints', 'http://127.0.0.1:1', '--to', store], { timeoutMs: 10 });
     expect((await running.done).signal).toBe('SIGKILL');
   });
@@ -35,13 +35,16 @@ describe('running etcd-warden', () => {
     await using daemon = await startDaemon(config);
     expect(JSON.parse((await daemon.get('/readyz')).body)).toMatchObject({ ready: false });
     expect(await daemon.metric('process_resident_memory_bytes')).toBeGreaterThan(1e6);
-    // The probes answer a moment earlier.
-    await until(() => daemon.log().some(({ message }) => message === 'etcd-warden runs'), 'the daemon does not say that it runs');
-    expect(daemon.log()).toContainEqual(expect.objectContaining({ message: 'etcd-warden runs', clusters: ['one'] }));
+    // The probes respond slightly before this line is logged.
+    await until(
+      () => daemon.log().some(({ message }) => message === 'etcd-warden is running'),
+      'the daemon did not log that it is running',
+    );
+    expect(daemon.log()).toContainEqual(expect.objectContaining({ message: 'etcd-warden is running', clusters: ['one'] }));
     expect((await daemon.stop()).code).toBe(0);
   });
 
   test('shows why a daemon did not start', async () => {
-    await expect(startDaemon({ clusters: { one: {} } })).rejects.toThrow(/the daemon ended with 2:[^]*endpoints/);
+    await expect(startDaemon({ clusters: { one: {} } })).rejects.toThrow(/the daemon exited with 2:[^]*endpoints/);
   });
 });

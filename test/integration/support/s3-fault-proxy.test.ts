@@ -28,7 +28,7 @@ beforeAll(async () => {
     forcePathStyle: true,
     credentials: { accessKeyId: gateway.accessKey, secretAccessKey: gateway.secretKey },
     maxAttempts: 1,
-    // What arrives spoilt is to be seen here, not refused.
+    // The tests must receive corrupted data, so the client must not reject it.
     responseChecksumValidation: 'WHEN_REQUIRED',
   });
 });
@@ -54,7 +54,7 @@ async function exists(key: string): Promise<boolean> {
 }
 
 describe('the S3 fault proxy', () => {
-  test('passes signed requests of every kind on unchanged', async () => {
+  test('forwards signed requests of every kind unchanged', async () => {
     await put('plain/a b+ü%.txt', Buffer.from('whole'));
     expect(await get('plain/a b+ü%.txt')).toEqual(Buffer.from('whole'));
     const large = Buffer.alloc(6 * 1024 * 1024, 'large');
@@ -74,7 +74,7 @@ describe('the S3 fault proxy', () => {
     expect(proxy.concurrent('Get')).toBe(1);
   });
 
-  test('lets exactly the calls from the n-th on fail, and counts them', async () => {
+  test('fails the given number of calls from the n-th call on, and counts them', async () => {
     const rule = proxy.fail({ verb: 'PutObject', nth: 2, times: 2, action: { status: 503, code: 'SlowDown' } });
     const outcomes: string[] = [];
     for (let call = 1; call <= 4; call++) {
@@ -90,7 +90,7 @@ describe('the S3 fault proxy', () => {
     expect(await exists('nth/2')).toBe(false);
   });
 
-  test('resets before the server saw a request, and after it acted', async () => {
+  test('resets the connection before the server sees a request, or after it has acted', async () => {
     proxy.fail({ verb: 'PutObject', action: 'reset-before' });
     await expect(put('reset/before')).rejects.toThrow(/ECONNRESET|socket hang up/);
     proxy.clear();
@@ -99,7 +99,7 @@ describe('the S3 fault proxy', () => {
     expect([await exists('reset/before'), await exists('reset/after')]).toEqual([false, true]);
   });
 
-  test('answers 200 with an error in the body, or with an error although the server acted', async () => {
+  test('responds with 200 and an error in the body, or with an error although the server has acted', async () => {
     proxy.fail({ verb: 'PutObject', action: { status: 500, code: 'InternalError', after: true } });
     await expect(put('acted')).rejects.toThrow('injected by the fault proxy');
     expect(await exists('acted')).toBe(true);
@@ -120,7 +120,7 @@ describe('the S3 fault proxy', () => {
     expect([await exists('stall'), await exists('stall-after')]).toEqual([false, true]);
   });
 
-  test('cuts a download short, by a reset, by a lying length or by silence', async () => {
+  test('cuts a download short with a reset, a false length or a stall', async () => {
     await put('short');
     proxy.fail({ verb: 'Get', action: { shortRead: 1000 } });
     await expect(get('short')).rejects.toThrow(/aborted|ECONNRESET|reset/);
@@ -141,7 +141,7 @@ describe('the S3 fault proxy', () => {
     await expect(reading).rejects.toThrow(/aborted|ECONNRESET|reset/);
   });
 
-  test('flips one bit of a download, and of an upload, which the server then refuses', async () => {
+  test('flips one bit of a download, and of an upload, which the server then rejects', async () => {
     await put('flip');
     proxy.fail({ verb: 'Get', action: 'flip-byte' });
     const spoilt = await get('flip');
@@ -151,7 +151,7 @@ describe('the S3 fault proxy', () => {
     expect(await exists('flipped')).toBe(false);
   });
 
-  test('repeats a page of a list, and turns one round', async () => {
+  test('repeats a page of a listing, and reverses the order of a page', async () => {
     for (const key of ['1', '2', '3', '4']) await put(`page/${key}`, Buffer.from(key));
     async function page(token?: string): Promise<{ keys: string[]; next: string | undefined }> {
       const reply = await client.send(new ListObjectsV2Command({ Bucket: BUCKET, Prefix: 'page/', MaxKeys: 2, ContinuationToken: token }));
@@ -165,7 +165,7 @@ describe('the S3 fault proxy', () => {
     expect((await page(first.next)).keys).toEqual(['page/4', 'page/3']);
   });
 
-  test('drips, so that a download takes as long as its rate says', async () => {
+  test('throttles a download to the given rate', async () => {
     await put('drip', Buffer.alloc(20_000));
     proxy.fail({ verb: 'Get', action: { drip: 40_000 } });
     const start = performance.now();

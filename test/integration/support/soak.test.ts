@@ -3,7 +3,7 @@ import { judge } from '../../../tools/soak/ledger.ts';
 
 const period = { stores: ['disk', 'bucket'], fromMs: 5, toMs: 50, everyMs: 10 };
 
-test('a soak misses the backup of a slot on a store that was healthy, and excuses one that was not', () => {
+test('the soak test reports a missing backup on a store that was healthy during the slot, and excuses a store that was not', () => {
   const backups = [
     { timeMs: 11, stores: ['disk', 'bucket'] },
     { timeMs: 20, stores: ['disk'] },
@@ -16,7 +16,7 @@ test('a soak misses the backup of a slot on a store that was healthy, and excuse
   ]);
 });
 
-test('a harm that ends as a slot begins is no excuse for it', () => {
+test('an outage that ends exactly when a slot starts does not excuse that slot', () => {
   const harms = [{ store: 'disk', fromMs: 10, toMs: 20 }];
   expect(judge({ ...period, harms, backups: [] })[0]).toEqual({ store: 'disk', owed: 3, missing: [20, 30, 40] });
 });

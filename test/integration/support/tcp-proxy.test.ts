@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { until } from '../../support/processes.ts';
 import { startTcpProxy, type TcpProxy } from '../../support/tcp-proxy.ts';
 
-// An echo server: what comes back has gone through the proxy twice.
+// Everything that the echo server returns has passed through the proxy twice.
 let echo: Server;
 let proxy: TcpProxy;
 let client: Socket;
@@ -15,7 +15,7 @@ async function open(): Promise<void> {
   client = socket;
   got = Buffer.alloc(0);
   end = undefined;
-  // The last test's connection may still have something to say.
+  // The connection of the previous test may still emit events.
   const current = (): boolean => client === socket;
   socket.on('data', (chunk) => {
     if (current()) got = Buffer.concat([got, chunk]);
@@ -45,9 +45,9 @@ afterEach(async () => {
 });
 
 describe('the TCP proxy', () => {
-  test('passes bytes both ways and passes the end on', async () => {
+  test('forwards data in both directions, and the end of the stream', async () => {
     client.end('hello');
-    await until(() => end !== undefined, 'no end');
+    await until(() => end !== undefined, 'the connection was not closed');
     expect([got.toString(), end]).toEqual(['hello', 'closed']);
     expect(proxy.received).toBe(5);
     await until(() => proxy.open === 0, 'still open');
@@ -59,31 +59,31 @@ describe('the TCP proxy', () => {
     await settled();
     expect(got).toHaveLength(0);
     proxy.resume();
-    await until(() => got.toString() === 'held', 'nothing came');
+    await until(() => got.toString() === 'held', 'no data arrived');
   });
 
-  test('resets open connections, and takes new ones', async () => {
+  test('resets open connections, and accepts new ones', async () => {
     await until(() => proxy.open === 1, 'not open');
     proxy.reset();
     await until(() => end !== undefined, 'not reset');
     expect(end).toBe('ECONNRESET');
     await open();
     client.write('again');
-    await until(() => got.toString() === 'again', 'nothing came');
+    await until(() => got.toString() === 'again', 'no data arrived');
   });
 
-  test('delays what passes without slowing the stream down', async () => {
+  test('adds latency without reducing throughput', async () => {
     proxy.delay(100);
     const start = performance.now();
     client.write(Buffer.alloc(2 * 1024 * 1024));
-    await until(() => got.length === 2 * 1024 * 1024, 'not all came');
+    await until(() => got.length === 2 * 1024 * 1024, 'not all data arrived');
     const took = performance.now() - start;
     expect(took).toBeGreaterThan(195);
-    // 32 chunks of 64 KiB and as many delays would be more than three seconds.
+    // Delaying 32 chunks of 64 KiB one after the other would take more than three seconds.
     expect(took).toBeLessThan(3_000);
   });
 
-  test('swallows bytes like a firewall, and resets those connections when it is healed', async () => {
+  test('drops data like a firewall, and resets the affected connections when the fault is cleared', async () => {
     proxy.blackhole();
     client.write('lost');
     await settled();
@@ -92,7 +92,7 @@ describe('the TCP proxy', () => {
     await until(() => end === 'ECONNRESET', 'not reset');
     await open();
     client.write('again');
-    await until(() => got.toString() === 'again', 'nothing came');
+    await until(() => got.toString() === 'again', 'no data arrived');
   });
 
   test('cuts a connection after an exact number of bytes', async () => {
@@ -103,21 +103,21 @@ describe('the TCP proxy', () => {
     expect([got.length, end]).toEqual([1000, 'ECONNRESET']);
   });
 
-  test('limits the rate of answers', async () => {
+  test('limits the rate of responses', async () => {
     proxy.limit(100_000);
     const start = performance.now();
     client.write(Buffer.alloc(30_000));
-    await until(() => got.length === 30_000, 'not all came');
+    await until(() => got.length === 30_000, 'not all data arrived');
     expect(performance.now() - start).toBeGreaterThan(250);
   });
 
-  test('refuses connections until it is healed', async () => {
+  test('refuses connections until the fault is cleared', async () => {
     proxy.refuse();
     await open();
     await until(() => end === 'ECONNRESET', 'not refused');
     proxy.heal();
     await open();
     client.write('hello');
-    await until(() => got.toString() === 'hello', 'nothing came');
+    await until(() => got.toString() === 'hello', 'no data arrived');
   });
 });
