@@ -53,8 +53,8 @@ async function decode(path: string): Promise<Buffer> {
   return Buffer.concat(parts);
 }
 
-describe('archives and the programs of others', () => {
-  test('nobody is locked in: age -d and zstd -d give the plain file back, and find nothing wrong', async () => {
+describe('interoperability with the age and zstd tools', () => {
+  test('there is no lock-in: age -d and zstd -d recover the plain file without errors', async () => {
     const sealed = await seal('ours.db.zst.age', [recipient]);
     await run(age, ['-d', '-i', keyFile, '-o', join(folder, 'ours.db.zst'), sealed]);
     await run(zstd, ['-q', '-t', join(folder, 'ours.db.zst')]);
@@ -69,7 +69,7 @@ describe('archives and the programs of others', () => {
     );
   });
 
-  test('what age encrypts, to several recipients too, we decrypt', async () => {
+  test('files encrypted by age are decrypted, including those with several recipients', async () => {
     const otherKey = join(folder, 'other.txt');
     await run(program('age-keygen'), ['-o', otherKey]);
     const other = (await run(program('age-keygen'), ['-y', otherKey])).trim();
@@ -83,7 +83,7 @@ describe('archives and the programs of others', () => {
     expect((await decode(join(folder, 'empty.age'))).length).toBe(0);
   });
 
-  test('the same objects through a store tell the hash of the plain file', async () => {
+  test('an archive that is read through a store yields the hash of the plain file', async () => {
     const store = memoryStore('copy');
     await store.put('x.db.zst.age', readFileSync(await seal('stored.db.zst.age', [recipient])), { signal });
     expect((await hashContent(store, 'x.db.zst.age', { signal, identities })).plainSha256).toBe(
@@ -91,7 +91,7 @@ describe('archives and the programs of others', () => {
     );
   });
 
-  test('files of the zstd command are decoded: one frame, many, with long windows, from a pipe', async () => {
+  test('files written by zstd are decoded: one frame, many frames, long windows and piped output', async () => {
     for (const [name, flags] of Object.entries({
       one: ['-3'],
       threads: ['-T2', '-B1M', '-1'],
@@ -106,7 +106,7 @@ describe('archives and the programs of others', () => {
     expect((await decode(join(folder, 'piped.zst'))).equals(Buffer.concat([plain, plain]))).toBe(true);
   });
 
-  test('a file with a window beyond 128 MiB is refused instead of taking the memory', async () => {
+  test('a file with a window larger than 128 MiB is rejected instead of exhausting memory', async () => {
     const path = join(folder, 'window.zst');
     await run('/bin/sh', ['-c', `head -c 300000000 /dev/zero | ${zstd} -q --ultra --long=28 -c > ${path}`]);
     await expect(decode(path)).rejects.toThrow(/declares more than 128 MiB/);

@@ -27,7 +27,10 @@ interface Taken {
   readonly databaseSha256: string;
 }
 
-/** One backup's hot path: stream, checks, seal, revision from the file. The revision is read while the writers still write. */
+/**
+ * Runs the hot path of one backup: streams, checks and archives the snapshot, then reads the revision from the file
+ * while writes continue.
+ */
 async function take(cluster: Cluster, name: string, recipients: readonly string[]): Promise<Taken> {
   const client = new MemberClient(cluster.access(), cluster.endpoints[0]!);
   try {
@@ -45,7 +48,7 @@ async function take(cluster: Cluster, name: string, recipients: readonly string[
   }
 }
 
-/** What etcd's own tool says of a plain file. */
+/** Returns what etcd's own `snapshot status` reports for a plain file. */
 async function snapshotStatus(minor: EtcdMinor, path: string): Promise<{ revision: bigint; totalSize: number }> {
   const tool = minor === '3.4' ? program('etcdctl', minor) : program('etcdutl', minor);
   const status = JSON.parse(await run(tool, ['snapshot', 'status', path, '-w', 'json'])) as { revision: number; totalSize: number };
@@ -53,7 +56,7 @@ async function snapshotStatus(minor: EtcdMinor, path: string): Promise<{ revisio
 }
 
 describe.each(minorsUnderTest())('snapshots of etcd %s', (minor) => {
-  test('regression #844: under continuous writes the revision that is read is the one inside the file; recovered by hand with age, zstd and etcdutl', async () => {
+  test('regression #844: under continuous writes, the reported revision is the one in the file, which age, zstd and etcdutl can recover manually', async () => {
     await run(program('age-keygen'), ['-o', join(folder, `${minor}.txt`)]);
     writeFileSync(keyFile, readFileSync(join(folder, `${minor}.txt`)));
     const recipient = (await run(program('age-keygen'), ['-y', keyFile])).trim();
@@ -79,7 +82,7 @@ describe.each(minorsUnderTest())('snapshots of etcd %s', (minor) => {
       const plain = path.replace(/\.zst$/u, '');
       expect(await snapshotStatus(minor, plain)).toEqual({ revision: taken.head.revision, totalSize: taken.databaseBytes });
       const tool = minor === '3.4' ? program('etcdctl', minor) : program('etcdutl', minor);
-      await run(tool, ['snapshot', 'restore', plain, '--data-dir', join(folder, `${minor}-${round}.restored`)]); // compares the trailer
+      await run(tool, ['snapshot', 'restore', plain, '--data-dir', join(folder, `${minor}-${round}.restored`)]); // This verifies the trailer.
       expect(readFileSync(plain).subarray(-32).toString('hex')).toBe(taken.databaseSha256);
       const open = await openPath(plain, { signal });
       expect(await readHead(await openBolt(open))).toEqual(taken.head);
@@ -89,18 +92,18 @@ describe.each(minorsUnderTest())('snapshots of etcd %s', (minor) => {
     expect(seen[2]).toBeGreaterThan(seen[0]!);
   });
 
-  test('fault 17: an empty cluster, zero-byte values, keys that are no text and a value of 1.4 MiB', async () => {
+  test('an empty cluster, zero-byte values, binary keys and a 1.4 MiB value are handled', async () => {
     await using cluster = await startCluster({ minor });
     const etcdSchema = minor === '3.4' || minor === '3.5' ? minor : '3.6+';
     let empty!: Taken;
     let tries = 0;
-    // etcd writes the storage version some time after its start.
+    // etcd writes the storage version some time after startup.
     await until(
       async () => (empty = await take(cluster, `${minor}-empty-${tries++}`, [])).head.etcdSchema === etcdSchema,
       () => `the schema is ${empty.head.etcdSchema}`,
     );
     expect(empty.head).toMatchObject({ revision: 1n, compactRevision: 0n, etcdSchema });
-    expect(empty.head.consistentIndex ?? 1n).toBeGreaterThan(0n); // 3.4 writes none before the first put
+    expect(empty.head.consistentIndex ?? 1n).toBeGreaterThan(0n); // 3.4 writes none before the first put.
     expect(empty.head.term === undefined).toBe(minor === '3.4');
     await cluster.etcdctl(['put', '--', 'zero', '']);
     await cluster.members[0]!.rpc.call('etcdserverpb.KV/Put', encode([1, Buffer.from([0xff, 0x00, 0xe2])], [2, Buffer.from('x')]), {
@@ -112,7 +115,7 @@ describe.each(minorsUnderTest())('snapshots of etcd %s', (minor) => {
     expect(head.revision).toBe(4n);
   });
 
-  test('fault 10: the NOSPACE alarm is read from the file, with the member that raised it', async () => {
+  test('the NOSPACE alarm is read from the file, with the member that raised it', async () => {
     await using cluster = await startCluster({ minor });
     await cluster.raiseAlarm('NOSPACE', cluster.members[0]!);
     const { head } = await take(cluster, `${minor}-alarm`, []);

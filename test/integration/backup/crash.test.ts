@@ -15,7 +15,7 @@ import { startGateway, type Gateway } from '../../support/gateway.ts';
 import { product, type Product } from '../../support/product.ts';
 import { runWarden } from '../../support/run-warden.ts';
 
-/** Points that a backup without retention never passes. */
+/** Crash points that a backup without retention never reaches. */
 const OF_PRUNING: ReadonlySet<CrashPoint> = new Set(['before-retention', 'manifest-gone', 'mid-prune']);
 
 let cluster: Cluster;
@@ -26,7 +26,7 @@ let bucket = 0;
 
 beforeAll(async () => {
   cluster = await startCluster({ minor: '3.6', members: 1 });
-  // Values that do not compress, so that the data object is larger than one part of a multipart upload.
+  // The values are incompressible, so that the data object is larger than one part of a multipart upload.
   await cluster.fill({ keys: 1600, valueBytes: 6000, seed: 3, compressible: false });
   gateway = await startGateway();
 });
@@ -42,16 +42,17 @@ beforeEach(async () => {
     folder,
     cluster,
     s3: { gateway, bucket: name },
-    // Taken without the lock: a crashed holder keeps it until its lease ends, which is right and would only slow this down.
+    // Backups run without the lock. A crashed holder keeps the lock until its lease expires, which is correct but would
+    // slow these tests down.
     clusterOptions: { coordinate: false, retention: { keepLast: 1 } },
     options: { daemon: { sweepAge: '1s' } },
   });
   return () => rmSync(folder, { recursive: true, force: true });
 });
 
-describe('fault 18: kill -9', () => {
-  // One after the other into the same stores: what each of them leaves lies there until the end.
-  test('at any step of a backup leaves the whole backup or nothing visible, and the next start sweeps the rest', async () => {
+describe('kill -9', () => {
+  // All crashes use the same stores in sequence, so their leftovers accumulate until the end.
+  test('at any step of a backup leaves either a complete backup or nothing visible, and the next start sweeps the leftovers', async () => {
     let left = 0;
     for (const point of CRASH_POINTS.filter((each) => !OF_PRUNING.has(each))) {
       const crashed = await runWarden(['backup', '--config', subject.configPath], {
@@ -72,7 +73,7 @@ describe('fault 18: kill -9', () => {
     expect(await uploads()).toBe(0);
   });
 
-  test.each([...OF_PRUNING])('at %s removes a backup as a whole or not at all', async (point) => {
+  test.each([...OF_PRUNING])('at %s removes a backup completely or not at all', async (point) => {
     await subject.backup();
     const second = await subject.backup();
     const crashed = await runWarden(['prune', '--config', subject.configPath], {
@@ -89,7 +90,7 @@ describe('fault 18: kill -9', () => {
   });
 });
 
-test('what a sweep did not make it never touches, however old', async () => {
+test('a sweep never touches files that etcd-warden did not create, however old they are', async () => {
   const { mkdirSync, utimesSync, writeFileSync } = await import('node:fs');
   await subject.backup();
   const foreign = [
@@ -108,7 +109,7 @@ test('what a sweep did not make it never touches, however old', async () => {
   expect(foreign.filter((path) => !existsSync(path))).toEqual([]);
 });
 
-/** Every backup that a store shows is whole there, to the last byte. */
+/** Asserts that every backup that a store lists is complete and intact there. */
 async function expectWholeOrNothing(when: string): Promise<Catalog> {
   const catalog = await read();
   for (const backup of catalog.backups) {
@@ -133,7 +134,7 @@ async function read(): Promise<Catalog> {
   return withStores(subject.config, ['disk', 's3'], logger, (stores) => readCatalog(stores, 'main', { signal }));
 }
 
-/** As the daemon does at its start, with a clock beyond the grace period instead of a wait for it. */
+/** Sweeps as the daemon does at startup, with the clock set past the grace period to avoid waiting. */
 async function sweepUntilClean(): Promise<void> {
   await runJob({ verb: 'sweep', request: { cluster: 'main' } }, subject.context({ now: () => new Date(Date.now() + 60_000) }));
 }

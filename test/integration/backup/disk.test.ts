@@ -31,7 +31,7 @@ import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 import { canMount } from '../store/run-child.ts';
 
 let small: Cluster;
-/** 19 MB that do not compress: long enough at a limited rate for something to happen meanwhile. */
+/** Holds 19 MB of incompressible data, so a rate-limited stream lasts long enough to inject a fault. */
 let large: Cluster;
 let folder: string;
 
@@ -49,7 +49,7 @@ beforeEach(() => {
 const subject = (cluster: Cluster, backup: Record<string, unknown> = {}): Product =>
   product({ folder, cluster, clusterOptions: { coordinate: false, backup } });
 
-/** With four seconds for the whole stream there is time to meddle with the disk. */
+/** At this rate the stream takes four seconds, which leaves time to tamper with the disk. */
 const SLOW = { maxRate: '5MiB' };
 
 interface Failure {
@@ -69,16 +69,16 @@ const namesIn = (path: string): string[] => (existsSync(path) ? readdirSync(path
 const filesIn = (path: string): string[] =>
   namesIn(path).filter((name) => lstatSync(join(path, name), { throwIfNoEntry: false })?.isFile());
 
-/** The stream is under way. */
+/** Waits until the stream is being written to the spool. */
 async function spooled(disk: string): Promise<void> {
   const folderOfSpool = join(disk, '.tmp');
   await until(
     () => filesIn(folderOfSpool).some((name) => (statSync(join(folderOfSpool, name), { throwIfNoEntry: false })?.size ?? 0) > 1_000_000),
-    'no spool',
+    'no spool file appeared',
   );
 }
 
-/** An executable that runs the warden from a shell, as `"$@"` of the script. */
+/** Creates an executable that runs etcd-warden from a shell script, as the script's `"$@"`. */
 function within(script: string, ...args: readonly string[]): string {
   const path = join(folder, `within-${namesIn(folder).length}.mjs`);
   const command = ['sh', '-c', script, 'sh', ...args, process.execPath, WARDEN];
@@ -87,17 +87,17 @@ function within(script: string, ...args: readonly string[]): string {
 }
 
 interface OwnDisk {
-  /** Runs the warden where the disk is mounted. */
+  /** Runs etcd-warden in the namespace where the disk is mounted. */
   readonly executable: string;
-  /** The disk, as seen from here. */
+  /** The path of the disk as seen from the test process. */
   readonly view: string;
   mount(options: string): void;
-  /** Takes all room but so many bytes. */
+  /** Fills the disk until only `leave` bytes are free. */
   fill(leave: number): void;
   free(): void;
 }
 
-/** A file system of its own at `path`, that nobody else sees. */
+/** Mounts a private file system at `path`, invisible to other processes. */
 async function ownDisk(path: string, options: string): Promise<OwnDisk> {
   mkdirSync(path, { recursive: true });
   const script = 'mount -t tmpfs -o "$1" tmpfs "$2" && echo mounted && exec sleep 600';
@@ -122,7 +122,7 @@ async function ownDisk(path: string, options: string): Promise<OwnDisk> {
       try {
         writeFileSync(ballast, Buffer.alloc(Math.max(0, bavail * bsize - leave)));
       } catch (error) {
-        // Somebody else wrote meanwhile: full it is.
+        // Another process wrote concurrently, so the disk is full anyway.
         expect(error).toMatchObject({ code: 'ENOSPC' });
       }
     },
@@ -130,28 +130,28 @@ async function ownDisk(path: string, options: string): Promise<OwnDisk> {
   };
 }
 
-describe.runIf(canMount)('fault 20: a disk of its own', () => {
-  test('without room for the first byte: refused before the stream, with path, free and needed bytes; with room the next run succeeds', async () => {
+describe.runIf(canMount)('a dedicated disk', () => {
+  test('without enough space: the backup is refused before the stream, with the path and the free and needed bytes; with space, the next run succeeds', async () => {
     const of = subject(large);
     const disk = await ownDisk(of.disk, 'size=8m');
     const failed = await backup(of, disk.executable);
     expect(failed.code, failed.stderr).toBe(1);
     expect(failed.json<Failure>().error).toMatchObject({ code: 'disk-full' });
-    expect(failed.json<Failure>().error.message).toMatch(new RegExp(`${of.disk} has no room: \\d+ bytes free, \\d+ needed`));
+    expect(failed.json<Failure>().error.message).toMatch(new RegExp(`${of.disk} is out of space: \\d+ bytes free, \\d+ needed`));
     expect(filesIn(disk.view)).toEqual([]);
     disk.mount('size=64m');
     const next = await backup(of, disk.executable);
     expect(next.code, next.stderr).toBe(0);
   });
 
-  test('that tells no size takes backups', async () => {
+  test('that reports no size accepts backups', async () => {
     const of = subject(small);
     const disk = await ownDisk(of.disk, 'size=0');
     const made = await backup(of, disk.executable);
     expect(made.code, made.stderr).toBe(0);
   });
 
-  test('that fills up in the middle of the stream: nothing stays, and the next run succeeds', async () => {
+  test('that fills up in the middle of the stream: nothing is left behind, and the next run succeeds', async () => {
     const of = subject(large, SLOW);
     const disk = await ownDisk(of.disk, 'size=64m');
     const running = startWarden(['backup', '--config', of.configPath, '--json'], { executable: disk.executable });
@@ -167,7 +167,7 @@ describe.runIf(canMount)('fault 20: a disk of its own', () => {
     expect(next.code, next.stderr).toBe(0);
   });
 
-  test('that is one of two: the other has its backup all the same, and the copy follows when there is room', async () => {
+  test('that is full and one of two stores: the other store gets the backup, and the copy follows when there is space', async () => {
     const second = join(folder, 'second');
     const of = product({
       folder,
@@ -197,7 +197,7 @@ describe.runIf(canMount)('fault 20: a disk of its own', () => {
     );
   });
 
-  test('the daemon shows disk_full 1 while it is full, tries again, and shows 0 after the first success', async () => {
+  test('the daemon reports disk_full 1 while the disk is full, retries, and reports 0 after the first success', async () => {
     const of = subject(small, { schedule: '*/2 * * * * *', retryDelay: '100ms' });
     const disk = await ownDisk(of.disk, 'size=16m');
     disk.fill(1_000_000);
@@ -210,7 +210,7 @@ describe.runIf(canMount)('fault 20: a disk of its own', () => {
     expect((await daemon.get('/healthz')).status).toBe(200);
   });
 
-  test('that is full of backups: the daemon removes what the rules allow, until the next one fits', async () => {
+  test('that is full of backups: the daemon removes what retention allows until the next backup fits', async () => {
     const disk = await ownDisk(subject(large).disk, 'size=60m');
     let taken = 0;
     while ((await backup(subject(large), disk.executable)).code === 0) taken += 1;
@@ -224,7 +224,7 @@ describe.runIf(canMount)('fault 20: a disk of its own', () => {
     );
   });
 
-  test('fault 22: a file system that has become read-only is named, and nothing else is tried', async () => {
+  test('a file system that has become read-only is reported, and nothing else is tried', async () => {
     const of = subject(small);
     const disk = await ownDisk(of.disk, 'size=16m');
     expect((await backup(of, disk.executable)).code).toBe(0);
@@ -237,29 +237,26 @@ describe.runIf(canMount)('fault 20: a disk of its own', () => {
   });
 });
 
-describe('fault 20: a limit that is met', () => {
-  test.each(['first', 'last'] as const)(
-    'with the %s kilobyte of the data: nothing is visible, and the next run succeeds',
-    async (which) => {
-      const of = subject(small);
-      const whole = await of.backup();
-      // With the state folder, which would miss the backup.
-      for (const path of [of.disk, of.config.stateDir]) rmSync(path, { recursive: true });
-      // In units of 512 bytes.
-      const limit = which === 'first' ? 0 : Math.floor((whole.storedBytes - 1) / 512);
-      const failed = await backup(of, within('ulimit -f "$1"; shift; exec "$@"', String(limit)));
-      expect(failed.code, failed.stderr).toBe(1);
-      expect(failed.json<Failure>().error).toMatchObject({
-        code: 'disk-full',
-        message: expect.stringMatching(/bytes free, about \d+ more needed/),
-      });
-      expect(filesIn(of.disk)).toEqual([]);
-      expect((await of.backup()).outcome).toBe('complete');
-    },
-  );
+describe('the file size limit is reached', () => {
+  test.each(['first', 'last'] as const)('in the %s kilobyte of the data: nothing is visible, and the next run succeeds', async (which) => {
+    const of = subject(small);
+    const whole = await of.backup();
+    // Remove the state directory too, because it would report the backup as missing.
+    for (const path of [of.disk, of.config.stateDir]) rmSync(path, { recursive: true });
+    // The limit is in units of 512 bytes.
+    const limit = which === 'first' ? 0 : Math.floor((whole.storedBytes - 1) / 512);
+    const failed = await backup(of, within('ulimit -f "$1"; shift; exec "$@"', String(limit)));
+    expect(failed.code, failed.stderr).toBe(1);
+    expect(failed.json<Failure>().error).toMatchObject({
+      code: 'disk-full',
+      message: expect.stringMatching(/bytes free, about \d+ more needed/),
+    });
+    expect(filesIn(of.disk)).toEqual([]);
+    expect((await of.backup()).outcome).toBe('complete');
+  });
 });
 
-describe('fault 21: the device fails', () => {
+describe('the device fails', () => {
   test.each(['fdatasync', 'fsync'] as const)('at %s: the run fails, no file is synced a second time, nothing is listed', async (call) => {
     const of = subject(small);
     const trace = join(folder, 'trace');
@@ -278,8 +275,8 @@ describe('fault 21: the device fails', () => {
   });
 });
 
-describe('fault 22: the folder is not what it was', () => {
-  test('a file stands in its place: refused, and the file is left as it is', async () => {
+describe('the store directory has changed', () => {
+  test('it is replaced by a file: the backup is refused, and the file is left unchanged', async () => {
     const of = subject(small);
     writeFileSync(of.disk, 'mine');
     await expect(of.backup()).rejects.toMatchObject({
@@ -289,17 +286,17 @@ describe('fault 22: the folder is not what it was', () => {
     expect(readFileSync(of.disk, 'utf8')).toBe('mine');
   });
 
-  test('it is a link to /etc: refused with exit code 14, and nothing is made there', async () => {
+  test('it is a link to /etc: the backup is refused with exit code 14, and nothing is created there', async () => {
     const of = subject(small);
     symlinkSync('/etc', of.disk);
     const failed = await backup(of);
     expect(failed.code, failed.stderr).toBe(14);
-    expect(failed.json<Failure>().error).toMatchObject({ code: 'refused', message: expect.stringContaining('leads to /etc') });
+    expect(failed.json<Failure>().error).toMatchObject({ code: 'refused', message: expect.stringContaining('resolves to /etc') });
     expect(existsSync('/etc/.tmp')).toBe(false);
     expect(existsSync('/etc/main')).toBe(false);
   });
 
-  test('it is removed while a backup runs: that run fails and makes no new one in its place; the next run succeeds', async () => {
+  test('it is removed during a backup: that run fails without recreating it, and the next run succeeds', async () => {
     const of = subject(large, SLOW);
     const running = of.backup();
     running.catch(() => undefined);
@@ -311,7 +308,7 @@ describe('fault 22: the folder is not what it was', () => {
   });
 });
 
-test('fault 24: temporary files of another version, of a living process and of another user survive the sweep', async () => {
+test('temporary files of a different version, a running process or a different user survive the sweep', async () => {
   const of = subject(small);
   await of.backup();
   const others = ['warden-4711.partial', 'upload-1.tmp', temporaryName()];
@@ -333,7 +330,7 @@ test('fault 24: temporary files of another version, of a living process and of a
 
 const PRINT_A_NAME = `import { temporaryName } from ${JSON.stringify(join(import.meta.dirname, '../../../src/store/temporary.ts'))}; console.log(temporaryName());`;
 
-test.each(['000', '077'])('fault 25: with umask %s all files are 0600 and all folders 0700, those of the state too', async (umask) => {
+test.each(['000', '077'])('with umask %s, all files are 0600 and all directories 0700, including the state directory', async (umask) => {
   const of = subject(small, { schedule: '*/2 * * * * *' });
   await using daemon = await startDaemon(configOf(of), { executable: within(`umask ${umask}; exec "$@"`) });
   await until(
@@ -352,26 +349,26 @@ test.each(['000', '077'])('fault 25: with umask %s all files are 0600 and all fo
   }
 });
 
-describe('fault 26: the state folder may be thrown away at any time', () => {
-  // daemon/daemon.test.ts has a folder that is gone, and a file of a newer version.
+describe('the state directory can be discarded at any time', () => {
+  // daemon/daemon.test.ts covers a missing directory and a file from a newer version.
   const spoilings = variants<readonly [string, () => void]>(
     [
-      ['its files are cut off', () => spoilState((content) => content.slice(0, content.length / 2))],
-      ['its files are JSON of another shape', () => spoilState(() => '{"schema":1,"handled":"yes"}')],
+      ['its files are truncated', () => spoilState((content) => content.slice(0, content.length / 2))],
+      ['its files are JSON of a different shape', () => spoilState(() => '{"schema":1,"handled":"yes"}')],
     ],
     [
-      ['it is gone', () => removeFolder(join(folder, 'state'))],
+      ['it is missing', () => removeFolder(join(folder, 'state'))],
       ['its files are empty', () => spoilState(() => '')],
-      ['its files hold anything', () => spoilState(() => Buffer.from([0, 255, 1, 128, 7]))],
+      ['its files contain garbage', () => spoilState(() => Buffer.from([0, 255, 1, 128, 7]))],
       [
-        'its files are those of a newer version',
+        'its files are from a newer version',
         () => spoilState((content) => content.replace(/"schema":1|cache 1/, (text) => text.replace('1', '99'))),
       ],
     ],
   );
-  test.each(spoilings)('%s: the daemon starts, finds its backups in the store and takes the next', async (_, spoil) => {
+  test.each(spoilings)('%s: the daemon starts, finds its backups in the store and takes the next backup', async (_, spoil) => {
     const of = subject(small, { schedule: '*/2 * * * * *' });
-    // Without a daemon: what it would have left there.
+    // Create the state that a daemon would have left, without running one.
     const first = await of.backup();
     await runJob({ verb: 'survey', request: { cluster: 'main' } }, of.context());
     mkdirSync(join(folder, 'state', 'schedule'));

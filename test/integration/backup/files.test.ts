@@ -1,5 +1,5 @@
 // @programs age etcd-3.6 versitygw zstd
-/** Files that are stored with a backup: certificates, keys and tokens, which etcd does not hold. */
+/** Tests the files that are stored with a backup: certificates, keys and tokens, which etcd does not hold. */
 import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
@@ -29,7 +29,7 @@ import { recordedOutput } from '../../support/recorded-output.ts';
 import { runWarden, startDaemon, WARDEN } from '../../support/run-warden.ts';
 import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 
-/** The commands of the documentation, as they stand there. */
+/** The commands from the documentation, verbatim. */
 const BY_HAND = /```sh files-by-hand\n(.*?)```/s.exec(readFileSync(new URL('../../../docs/formats.md', import.meta.url), 'utf8'))![1]!;
 
 const SECRET = 'this-is-the-key-of-the-certificate-authority';
@@ -42,13 +42,13 @@ let keys: string;
 let identity: string;
 let recipient: string;
 let folder: string;
-/** Stands for the folder that the user configures. */
+/** Stands in for the directory that the user configures. */
 let machine: string;
 let buckets = 0;
 
 beforeAll(async () => {
   [cluster, gateway] = await Promise.all([startCluster({ minor: '3.6', members: 1 }), startGateway()]);
-  // Without any keys, backups cannot be recognised as those of the same etcd.
+  // Without any keys, backups cannot be recognized as coming from the same etcd.
   await cluster.fill({ keys: 20, valueBytes: 100, seed: 1 });
   keys = temporaryFolder('files-identity');
   identity = join(keys, 'identity.txt');
@@ -112,17 +112,17 @@ async function warden({ configPath }: Product, ...words: readonly string[]): Pro
   return { code, stdout, stderr: output.said.join('\n'), json: <T>() => JSON.parse(stdout) as T };
 }
 
-/** Private keys are on another machine than backups. */
+/** Adds the identity to the configuration. Private keys are normally not on the host that takes backups. */
 function giveIdentity({ configPath }: Product): void {
   writeFileSync(configPath, readFileSync(configPath, 'utf8').replace('encryption:', `encryption:\n      identityFile: ${identity}`));
 }
 
-/** Objects with files. */
+/** Lists the file archives in a store. */
 function filesIn(store: string): string[] {
   return existsSync(join(store, 'main')) ? readdirSync(join(store, 'main')).filter((name) => FILES.test(name)) : [];
 }
 
-/** Names, modes, times, links and contents below a folder. */
+/** Lists the names, modes, times, links and contents under a directory. */
 function tree(root: string): unknown[] {
   return readdirSync(root, { recursive: true, encoding: 'utf8' })
     .toSorted()
@@ -136,8 +136,8 @@ function tree(root: string): unknown[] {
 
 const unpacked = (to: string): string => join(to, machine.slice(1));
 
-describe('files beside a backup', () => {
-  test('come back by hand from a folder and from a bucket, with age, zstd and tar', async () => {
+describe('files stored with a backup', () => {
+  test('can be recovered manually from a directory and from a bucket, with age, zstd and tar', async () => {
     const of = subject({});
     const result = await of.backup();
     expect(result).toMatchObject({ outcome: 'complete', files: { count: 7, missing: 0 } });
@@ -158,9 +158,9 @@ describe('files beside a backup', () => {
     }
   });
 
-  test('are named by `show`, and exported with owner and mode, but only with the identity', async () => {
+  test('are listed by `show`, and exported with owner and mode, but only with the identity', async () => {
     const of = subject({});
-    // In a process of its own, because its log belongs to the output.
+    // Run in a separate process, because the log is part of the output to check.
     const taken = await runWarden(['backup', '--log-level', 'trace', '--config', of.configPath]);
     expect(taken.code).toBe(0);
     const shown = await warden(of, 'show', 'latest');
@@ -187,7 +187,7 @@ describe('files beside a backup', () => {
     expect(readFileSync(join(unpacked(out), 'pki/ca.key'), 'utf8')).toBe(SECRET);
   });
 
-  test('never keep a backup of etcd from being taken', async () => {
+  test('never prevent an etcd backup', async () => {
     const of = subject({ files: [machine, join(folder, 'missing'), join(folder, 'image')] });
     writeFileSync(join(folder, 'image'), Buffer.alloc(33 * 2 ** 20));
     const metrics = join(folder, 'backup.prom');
@@ -197,12 +197,12 @@ describe('files beside a backup', () => {
     expect(result).toMatchObject({ outcome: 'complete', files: { count: 7, missing: 2 } });
     expect(readManifest(of.disk, result).warnings.filter(({ code }) => code.startsWith('file'))).toEqual([
       { code: 'file-unread', message: `${join(folder, 'missing')} is not stored: it does not exist` },
-      { code: 'file-unread', message: expect.stringContaining('name smaller folders') as string },
+      { code: 'file-unread', message: expect.stringContaining('specify smaller directories') as string },
     ]);
     expect(readFileSync(metrics, 'utf8')).toContain('etcd_warden_backup_files_missing{cluster="main"} 2');
   });
 
-  test('are checked, copied and removed with their backup', async () => {
+  test('are verified, copied and removed with their backup', async () => {
     const of = subject({}, { retention: { keepLast: 1 } });
     const first = await of.backup();
     const [file] = filesIn(of.disk);
@@ -235,7 +235,7 @@ describe('files beside a backup', () => {
       expect(filesIn(store)).toEqual([`${second.id}.files.tar.zst.age`]);
   });
 
-  test('can go to a store of their own, and leave it when their backup is gone', async () => {
+  test('can go to a separate store, and are removed from it with their backup', async () => {
     const of = subject({ stores: ['disk'], filesStores: ['vault'] }, { vault: true, retention: { keepLast: 1 } });
     const vault = join(folder, 'vault');
     const first = await of.backup();

@@ -25,7 +25,7 @@ beforeEach(() => {
   return () => removeFolder(folder);
 });
 
-/** The same store and cluster name, whichever etcd stands behind them. */
+/** Uses the same store and cluster name, whichever etcd cluster is behind them. */
 function subjectOf(cluster: ProductOptions['cluster'], clusterOptions: Readonly<Record<string, unknown>> = {}): Product {
   return product({ folder, cluster, clusterOptions: { coordinate: false, retention: { keepLast: 1 }, ...clusterOptions } });
 }
@@ -40,7 +40,7 @@ async function list(subject: Product): Promise<Listed> {
   return result.json<Listed>();
 }
 
-/** Whatever stands in the store, oldest first. */
+/** Lists the backup IDs in the store, oldest first. */
 function ids(subject: Product): string[] {
   const manifests = readdirSync(join(subject.disk, 'main')).filter((name) => name.endsWith('.json'));
   return manifests.map((name) => name.slice(0, name.indexOf('.'))).sort();
@@ -67,7 +67,7 @@ describe('two clusters behind one name', () => {
     return [(await first.backup()).id, (await first.backup()).id];
   }
 
-  test('fault 12: the one-shot command refuses another cluster id with a hint, and goes on once told to accept it', async () => {
+  test('the one-shot command refuses a different cluster ID with a hint, and proceeds with --accept-cluster', async () => {
     const [older, newer] = await twoOfTheFirst();
     const subject = subjectOf(after);
     const refused = await warden(subject, 'backup');
@@ -76,7 +76,7 @@ describe('two clusters behind one name', () => {
     expect(refused.json()).toMatchObject({
       error: {
         code: 'refused',
-        message: expect.stringMatching(new RegExp(`cluster id is ${await hex(after)}.*${await hex(before)}`)) as string,
+        message: expect.stringMatching(new RegExp(`cluster ID is ${await hex(after)}.*${await hex(before)}`)) as string,
         hint: expect.stringContaining('--accept-cluster') as string,
       },
     });
@@ -89,7 +89,7 @@ describe('two clusters behind one name', () => {
       expect.objectContaining({ clusterId: await hex(before), accepted: true }),
       expect.objectContaining({ clusterId: await hex(after), accepted: true, lineage: newGeneration.lineage }),
     ]);
-    // And from now on without being told.
+    // From now on, the flag is not needed.
     expect((await warden(subject, 'backup', '--prune')).code).toBe(0);
     const left = ids(subject);
     expect(left).toContain(newer);
@@ -99,12 +99,12 @@ describe('two clusters behind one name', () => {
   });
 
   test.each(['accept-cluster', 'backup'] as const)(
-    'fault 12: a generation that a daemon opened is shown, and nothing is pruned across it until `%s` accepts it',
+    'a generation that a daemon opened is shown, and nothing is pruned across it until `%s` accepts it',
     async (verb) => {
       const [older, newer] = await twoOfTheFirst();
       const subject = subjectOf(after);
       const opened = await subject.backup({ onNewGeneration: 'open' });
-      expect(opened.newGeneration).toMatchObject({ reason: expect.stringContaining('the cluster id is') as string });
+      expect(opened.newGeneration).toMatchObject({ reason: expect.stringContaining('the cluster ID is') as string });
       const second = await subject.backup({ onNewGeneration: 'open' });
       expect(second.newGeneration).toBeUndefined();
       expect(readManifest(subject.disk, second)).toMatchObject({ lineage: opened.newGeneration!.lineage, parent: opened.id });
@@ -129,7 +129,7 @@ describe('two clusters behind one name', () => {
     },
   );
 
-  test('fault 12: a daemon goes on into a new generation, is not ready and says why, and becomes ready when it is accepted', async () => {
+  test('a daemon continues in a new generation, reports why it is not ready, and becomes ready when the generation is accepted', async () => {
     const [older, newer] = await twoOfTheFirst();
     const schedule = { backup: { schedule: '*/2 * * * * *' } };
     const subject = subjectOf(after, schedule);
@@ -139,9 +139,9 @@ describe('two clusters behind one name', () => {
     });
     await until(async () => (await daemon.metric('etcd_warden_generation_unaccepted', { cluster: 'main' })) === 1, daemon.output);
     expect(await daemon.get('/readyz')).toMatchObject({ status: 503, body: expect.stringContaining('generation-unaccepted') as string });
-    // The first problem loads the next steps.
+    // The next steps are loaded lazily, on the first problem.
     await until(async () => (await daemon.get('/readyz')).body.includes('etcd-warden accept-cluster'), daemon.output);
-    // Past one more backup with its prune.
+    // Wait for one more backup and its prune.
     await until(() => daemon.log().filter((line) => line['message'] === 'backup complete').length >= 2, daemon.output);
     expect(ids(subject)).toEqual(expect.arrayContaining([older, newer]));
     expect((await warden(subject, 'accept-cluster')).code).toBe(0);
@@ -152,7 +152,7 @@ describe('two clusters behind one name', () => {
   });
 });
 
-test('a cluster restored to an older revision: the newest by time is chosen, and prune spares the generation before', async () => {
+test('after a rollback to an older revision, the newest backup by time is chosen, and prune spares the previous generation', async () => {
   const dataDir = join(folder, 'data');
   const rolledBack = join(folder, 'rolled-back');
   const older: string[] = [];
@@ -192,7 +192,7 @@ test('a cluster restored to an older revision: the newest by time is chosen, and
   expect(ids(subject)).toEqual([older[1], id]);
 });
 
-test('an idle cluster still yields fresh backups: same revision, a backup of its own each time', async () => {
+test('an idle cluster still yields fresh backups: a separate backup each time, at the same revision', async () => {
   await using cluster = await startCluster({ minor: '3.6' });
   const subject = subjectOf(cluster);
   const first = await subject.backup();

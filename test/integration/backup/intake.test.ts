@@ -22,12 +22,12 @@ beforeEach(() => {
   return () => removeFolder(folder);
 });
 
-/** Without the lock, unless a test is about more than the stream: these clusters lose members on purpose. */
+/** Disables the lock unless a test overrides that, because these clusters lose members on purpose. */
 function subjectOf(cluster: ProductOptions['cluster'], clusterOptions: Readonly<Record<string, unknown>> = {}): Product {
   return product({ folder, cluster, clusterOptions: { coordinate: false, requestTimeout: '5s', ...clusterOptions } });
 }
 
-/** Calls back once, when bytes of the stream have arrived. */
+/** Calls `act` once, when the first bytes of the stream have arrived. */
 function inTheStream(act: () => void): { progress: (event: ProgressEvent) => void } {
   let done = false;
   return {
@@ -39,7 +39,10 @@ function inTheStream(act: () => void): { progress: (event: ProgressEvent) => voi
   };
 }
 
-/** Everything that stands in the store: `main/ID.db.zst`, `main/ID.index.zst`, `main/ID.rREV.json`, and what lies in its temporary folder. */
+/**
+ * Lists everything in the store: `main/ID.db.zst`, `main/ID.index.zst`, `main/ID.rREV.json` and the contents of its
+ * temporary directory.
+ */
 function stored(subject: Product): string[] {
   return existsSync(subject.disk)
     ? readdirSync(subject.disk, { recursive: true })
@@ -53,7 +56,7 @@ function expectOnly(subject: Product, { id, revision }: Published): void {
   expect(stored(subject)).toEqual([`main/${id}.db.zst`, `main/${id}.index.zst`, `main/${id}.r${revision}.json`]);
 }
 
-/** As the manifest has them, but for what depends on the machine: whichever etcd lies on the same disk. */
+/** Returns the manifest's warnings, except the one about an etcd on the same disk, which depends on the host. */
 function warningsOf(subject: Product, published: Published): { code: string; message: string }[] {
   return readManifest(subject.disk, published).warnings.filter((warning) => warning.code !== 'shared-device');
 }
@@ -62,7 +65,7 @@ describe('a cluster of three with a learner', () => {
   let cluster: Cluster;
   const slow = { backup: { maxRate: '20MiB' } };
   beforeAll(async () => {
-    // No election but those that the tests cause, although the machine may stand still for a moment.
+    // The long timeout prevents unplanned elections when the host stalls briefly.
     cluster = await startCluster({ minor: '3.6', members: 3, learner: true, flags: ['--election-timeout=3000'] });
     await cluster.fill({ keys: 3_000, valueBytes: 10_000, seed: 5, compressible: false });
   });
@@ -72,7 +75,7 @@ describe('a cluster of three with a learner', () => {
     return cluster.members.find((member) => member.name === name)!;
   }
 
-  test('fault 1: a member killed in the middle of the stream costs nothing but time: the next one delivers, and nothing half-written is visible', async () => {
+  test('when a member is killed in the middle of the stream, the next member delivers, and no partial object is visible', async () => {
     const victim = await cluster.leader();
     const subject = subjectOf(cluster, slow);
     let seen: string[] | undefined;
@@ -88,7 +91,7 @@ describe('a cluster of three with a learner', () => {
     expect(result).toMatchObject({ outcome: 'complete', member: expect.not.stringMatching(victim.name) as string });
     expect(result.warnings).toContainEqual({
       code: 'member-failed',
-      message: expect.stringContaining(`the stream of ${victim.name} failed`) as string,
+      message: expect.stringContaining(`the snapshot stream from ${victim.name} failed`) as string,
     });
     expectOnly(subject, result);
     expect(readManifest(subject.disk, result)).toMatchObject({
@@ -97,7 +100,7 @@ describe('a cluster of three with a learner', () => {
     });
   });
 
-  test('fault 1: with no other member the run fails by name, and leaves nothing at all', async () => {
+  test('when the only member is killed in the middle of the stream, the run fails, names the endpoint and leaves nothing behind', async () => {
     const victim = (await cluster.followers())[0]!;
     const subject = subjectOf({ endpoints: [victim.endpoint] }, { ...slow, discover: false });
     await expect(
@@ -110,7 +113,7 @@ describe('a cluster of three with a learner', () => {
     await victim.restart();
   });
 
-  test('fault 2: a leader that is moved during the stream completes it, and the recorded revision is no newer than its status after', async () => {
+  test('a leader that loses leadership during the stream completes it, and the recorded revision is no newer than its later status', async () => {
     const leader = await cluster.leader();
     const target = (await cluster.followers())[0]!;
     const { memberId } = await target.status();
@@ -131,7 +134,7 @@ describe('a cluster of three with a learner', () => {
   });
 
   test.each(['learner', 'leader'] as const)(
-    'fault 3: of a dead, a learner and a healthy endpoint the %s asked for is used, and the dead one is reported once',
+    'among a dead, a learner and a healthy endpoint, the requested %s is used, and the dead endpoint is reported once',
     async (wanted) => {
       const leader = await cluster.leader();
       const subject = subjectOf({ endpoints: ['http://127.0.0.1:1', named('m4').endpoint, leader.endpoint] }, { member: wanted });
@@ -141,7 +144,7 @@ describe('a cluster of three with a learner', () => {
     },
   );
 
-  test('fault 6: a member that is stopped with its connection open is given up after the idle timeout, and the next one delivers', async () => {
+  test('a member that hangs with its connection open is abandoned after the idle timeout, and the next member delivers', async () => {
     const victim = (await cluster.followers())[0]!;
     const subject = subjectOf(cluster, { backup: { maxRate: '20MiB' }, member: victim.endpoint, streamIdleTimeout: '1500ms' });
     try {
@@ -152,7 +155,7 @@ describe('a cluster of three with a learner', () => {
       expect(result).toMatchObject({ outcome: 'complete', member: expect.not.stringMatching(victim.name) as string });
       expect(result.warnings).toContainEqual({
         code: 'member-failed',
-        message: expect.stringContaining('sent no byte for 1500 ms') as string,
+        message: expect.stringContaining('no data for 1500 ms') as string,
       });
       expectOnly(subject, result);
     } finally {
@@ -160,7 +163,7 @@ describe('a cluster of three with a learner', () => {
     }
   });
 
-  test('while a full backup is taken under steady writes, its manifest names the revision that is inside the file', async () => {
+  test('under steady writes, the manifest records the revision that is in the file', async () => {
     const writer = cluster.writer({ perSecond: 200 });
     const subject = subjectOf(cluster, slow);
     try {
@@ -180,10 +183,10 @@ describe('a cluster of three with a learner', () => {
     }
   });
 
-  describe('with an alarm armed', () => {
+  describe('with an active alarm', () => {
     beforeEach(() => () => cluster.disarmAlarms());
 
-    test('fault 10: NOSPACE is no reason to have no backup: the warning stands in the manifest', async () => {
+    test('NOSPACE does not prevent a backup, and the manifest has a warning', async () => {
       const leader = await cluster.leader();
       await cluster.raiseAlarm('NOSPACE', leader);
       const subject = subjectOf(cluster, { coordinate: true });
@@ -194,7 +197,7 @@ describe('a cluster of three with a learner', () => {
       expect(codes.sort()).toEqual(['no-lock', 'nospace-armed']);
     });
 
-    test('fault 10: of members one of which has CORRUPT armed another is preferred, whose backup is not suspect', async () => {
+    test('when CORRUPT is active for one member, a different member is preferred, and its backup is not suspect', async () => {
       const leader = await cluster.leader();
       await cluster.raiseAlarm('CORRUPT', leader);
       const subject = subjectOf(cluster);
@@ -204,11 +207,11 @@ describe('a cluster of three with a learner', () => {
       expect(manifest.suspect).toBeUndefined();
       expect(manifest.warnings).toContainEqual({
         code: 'second-rate-member',
-        message: expect.stringContaining('CORRUPT alarm is armed for member') as string,
+        message: expect.stringContaining('CORRUPT alarm is active for member') as string,
       });
     });
 
-    test('fault 10: when there is no other, the corrupt member is backed up, marked suspect, and the exit code is 13', async () => {
+    test('when no other member is available, the corrupt member is backed up, the backup is marked suspect, and the exit code is 13', async () => {
       const leader = await cluster.leader();
       await cluster.raiseAlarm('CORRUPT', leader);
       const subject = subjectOf({ endpoints: [leader.endpoint] }, { discover: false });
@@ -220,11 +223,11 @@ describe('a cluster of three with a learner', () => {
     });
   });
 
-  // The last one, since it leaves no cluster behind.
-  test('without quorum the voter that is left is backed up without the lock, with a warning that says what may be missing', async () => {
+  // This test must run last, because it destroys the cluster.
+  test('without quorum, the remaining voter is backed up without the lock, with a warning about what may be missing', async () => {
     const survivor = (await cluster.followers())[0]!;
     await Promise.all(cluster.members.filter((member) => member !== survivor && member.name !== 'm4').map((member) => member.kill()));
-    await until(async () => (await survivor.status()).leader === 0n, 'the survivor still believes in a leader');
+    await until(async () => (await survivor.status()).leader === 0n, 'the survivor still reports a leader');
     const subject = subjectOf(cluster, { coordinate: true, requestTimeout: '3s' });
     const result = await subject.backup();
     expect(result).toMatchObject({ outcome: 'complete', member: survivor.name });
@@ -234,19 +237,14 @@ describe('a cluster of three with a learner', () => {
   });
 });
 
-describe('a member that plays a fault', () => {
+describe('a fake member with an injected fault', () => {
   const database = boltFile({ meta: [], key: [] }).bytes;
   const healthy: SnapshotScript = { database };
   const large = Buffer.alloc(256 * 1024, 7);
   const FAULTS: readonly (readonly [title: string, code: string, script: SnapshotScript, words: RegExp])[] = [
-    [
-      'fault 4: a stream that ends cleanly without the SHA-256',
-      'snapshot-missing-hash',
-      { database, omitTrailer: true },
-      /snapshot missing hash/,
-    ],
-    ['fault 7: a last chunk that lacks one byte', 'snapshot-wrong-length', { database, dropBytes: 1 }, /size % 512/],
-    ['fault 7: a last chunk that has one byte too many', 'snapshot-wrong-length', { database, dropBytes: -1 }, /wrong length/],
+    ['a stream that ends cleanly without the SHA-256', 'snapshot-missing-hash', { database, omitTrailer: true }, /snapshot missing hash/],
+    ['a last chunk that is one byte short', 'snapshot-wrong-length', { database, dropBytes: 1 }, /size % 512/],
+    ['a last chunk that has one byte too many', 'snapshot-wrong-length', { database, dropBytes: -1 }, /wrong length/],
     [
       'a trailer that is not the SHA-256 of the bytes',
       'snapshot-hash-mismatch',
@@ -260,10 +258,10 @@ describe('a member that plays a fault', () => {
       { database: large, failAt: { bytes: 64 * 1024 } },
       /ended after 65536 of 262176 bytes/,
     ],
-    ['fault 6: a stream that falls silent', 'snapshot-stalled', { database: large, stallAt: 64 * 1024 }, /no byte for 2000 ms/],
-    ['fault 9: a file with the right SHA-256 that is no database', 'not-bolt', { database: large }, /./],
+    ['a stream that stalls', 'snapshot-stalled', { database: large, stallAt: 64 * 1024 }, /no data for 2000 ms/],
+    ['a file with the correct SHA-256 that is not a database', 'not-bolt', { database: large }, /./],
   ];
-  /** Short only where a member is silent: the healthy one may be so for a moment too, on a busy machine. */
+  /** The timeout is short only for a stalling member, because a healthy member can also stall briefly on a busy host. */
   const patience = ({ stallAt }: SnapshotScript): string => (stallAt === undefined ? '30s' : '2s');
   let first: FakeMember;
   let second: FakeMember;
@@ -277,14 +275,14 @@ describe('a member that plays a fault', () => {
     };
   });
 
-  test.each(FAULTS)('%s is rejected as %s, and nothing of it stays', async (_title, code, script, words) => {
+  test.each(FAULTS)('%s is rejected as %s, and nothing is left behind', async (_title, code, script, words) => {
     first.snapshot = script;
     const subject = subjectOf({ endpoints: [first.endpoint] }, { discover: false, streamIdleTimeout: patience(script) });
     await expect(subject.backup()).rejects.toMatchObject({ code, message: expect.stringMatching(words) as string });
     expect(stored(subject)).toEqual([]);
   });
 
-  test.each(FAULTS)('%s (%s) sends the run on to the next member', async (_title, _code, script, words) => {
+  test.each(FAULTS)('%s (%s) makes the run fail over to the next member', async (_title, _code, script, words) => {
     first.snapshot = script;
     const subject = subjectOf({ endpoints: [first.endpoint, second.endpoint] }, { discover: false, streamIdleTimeout: patience(script) });
     const result = await subject.backup();
@@ -293,13 +291,13 @@ describe('a member that plays a fault', () => {
     expectOnly(subject, result);
   });
 
-  test('a member whose snapshot is older than what it had shown before is passed over too', async () => {
+  test('a member whose snapshot is older than the revision it reported earlier is also skipped', async () => {
     first.revision = 7n;
     first.snapshot = healthy;
     const alone = subjectOf({ endpoints: [first.endpoint] }, { discover: false });
     await expect(alone.backup()).rejects.toMatchObject({
       code: 'verification-failed',
-      message: expect.stringContaining('has revision 1, but the member was at 7') as string,
+      message: expect.stringContaining('has revision 1, but the member was already at revision 7') as string,
     });
     expect(stored(alone)).toEqual([]);
     const result = await subjectOf({ endpoints: [first.endpoint, second.endpoint] }, { discover: false }).backup();
@@ -317,7 +315,7 @@ describe('a cluster with authentication', () => {
   });
   afterAll(() => cluster?.stop());
 
-  test('fault 14: a user without the root role is told that it is missing, how to grant it, and nothing is tried again', async () => {
+  test('for a user without the root role, the error names the role and how to grant it, and nothing is retried', async () => {
     const subject = subjectOf(cluster, { user: 'reader', password: 'secret', coordinate: true });
     const failed = await runWarden(['backup', '--config', subject.configPath, '--json']);
     expect(failed.code).toBe(1);
@@ -332,7 +330,7 @@ describe('a cluster with authentication', () => {
     expect(stored(subject)).toEqual([]);
   });
 
-  test('fault 15: a token that expires during a slow stream costs nothing: status, lock and slot are served with a new one', async () => {
+  test('a token that expires during a slow stream is harmless: the status, lock and slot requests use a new token', async () => {
     await using proxy = await startTcpProxy(cluster.endpoints[0]!);
     const { dbSize } = await cluster.members[0]!.status();
     const subject = subjectOf({ endpoints: [proxy.endpoint] }, { user: 'root', password: 'root', discover: false, coordinate: true });
@@ -366,7 +364,7 @@ describe('without quorum', () => {
     });
     survivor = (await cluster.followers())[0]!;
     await Promise.all(cluster.members.filter((member) => member !== survivor).map((member) => member.kill()));
-    await until(async () => (await survivor.status()).leader === 0n, 'the survivor still believes in a leader');
+    await until(async () => (await survivor.status()).leader === 0n, 'the survivor still reports a leader');
   });
   afterAll(async () => {
     await cluster?.stop();
@@ -382,7 +380,7 @@ describe('without quorum', () => {
     return subjectOf(cluster, { tls, coordinate: true, requestTimeout: '3s', dialTimeout: '3s', ...changes });
   }
 
-  test('a client certificate of a root user still gets its backup, with a warning that says what may be missing', async () => {
+  test('a backup with the client certificate of a root user succeeds, with a warning about what may be missing', async () => {
     const result = await secured({}).backup();
     expect(result).toMatchObject({ outcome: 'complete', member: survivor.name });
     const codes = result.warnings.map((warning) => warning.code);
@@ -390,7 +388,7 @@ describe('without quorum', () => {
     expect(result.warnings).toContainEqual({ code: 'second-rate-member', message: expect.stringContaining('no quorum') as string });
   });
 
-  test('a password cannot be checked, which is an error of its own that names the way out', async () => {
+  test('a password cannot be checked, which is a distinct error that suggests a client certificate', async () => {
     const subject = secured({ user: 'root', password: 'root', requestTimeout: '1500ms' });
     await expect(subject.backup()).rejects.toMatchObject({
       code: 'login-needs-quorum',
@@ -400,8 +398,8 @@ describe('without quorum', () => {
   });
 });
 
-describe('what a database may hold', () => {
-  test('fault 17: an empty cluster has a backup that restores to an empty cluster', async () => {
+describe('unusual database contents', () => {
+  test('a backup of an empty cluster restores to an empty cluster', async () => {
     await using cluster = await startCluster({ minor: '3.6' });
     const subject = subjectOf(cluster);
     const result = await subject.backup();
@@ -412,7 +410,7 @@ describe('what a database may hold', () => {
     expect(await records(restored.members[0]!)).toEqual([]);
   });
 
-  test('fault 17: keys that are no UTF-8, empty values and one of 1.5 MiB come back byte for byte', async () => {
+  test('non-UTF-8 keys, empty values and a 1.5 MiB value are restored byte for byte', async () => {
     await using cluster = await startCluster({ minor: '3.6' });
     const member = cluster.members[0]!;
     const pairs: (readonly [Buffer, Buffer])[] = [
@@ -420,7 +418,7 @@ describe('what a database may hold', () => {
       [Buffer.from([0x00]), Buffer.alloc(0)],
       [Buffer.from('empty'), Buffer.alloc(0)],
       [Buffer.from('ключ/鍵'), Buffer.from([0xc3, 0x28])],
-      // The limit of 1.5 MiB counts the whole request.
+      // The 1.5 MiB limit applies to the whole request.
       [Buffer.from('large'), Buffer.alloc(1.5 * 1024 * 1024 - 64, 'x')],
     ];
     for (const [key, value] of pairs) await member.rpc.call('etcdserverpb.KV/Put', encode([1, key], [2, value]), { timeoutMs: 10_000 });
@@ -436,7 +434,7 @@ describe('what a database may hold', () => {
   });
 });
 
-/** All keys and values, as bytes. */
+/** Reads all keys and values as bytes. */
 async function records(member: Member): Promise<(readonly [Buffer, Buffer])[]> {
   const reply = await member.rpc.call('etcdserverpb.KV/Range', encode([1, Buffer.of(0)], [2, Buffer.of(0)]));
   return messages(reply, 2).map((kv) => [bytesOf(kv, 1), bytesOf(kv, 5)] as const);

@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** How often `backup --prune` lists a store. A listing of a large bucket is slow and costs money. */
+/** Tests how often `backup --prune` lists a store. Listing a large bucket is slow and costs money. */
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { holdBackup } from '../../../src/catalog/hold.ts';
@@ -25,7 +25,7 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-/** As a person does with `etcd-warden hold`. */
+/** Places a hold, as an operator does with `etcd-warden hold`. */
 function hold(id: string): void {
   const facts = { tool: 'test', now: new Date(), random: randomBytes, signal: new AbortController().signal };
   void holdBackup([store], { cluster: 'main', id }, 'needed', facts);
@@ -40,7 +40,7 @@ async function backUp(duringStream = (): void => {}): Promise<BackupAndPruning &
   return { ...taken, lists: store.calls.filter((call) => call.startsWith('list')) };
 }
 
-test('a backup that removes an old one lists the store once, and then only the objects of single backups', async () => {
+test('a backup that removes an old one lists the whole store once, and after that only the objects of individual backups', async () => {
   const first = await backUp();
   expect(first.lists).toEqual(['list main/']);
   const second = await backUp();

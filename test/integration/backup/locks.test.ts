@@ -13,7 +13,7 @@ import { runWarden, startDaemon, startWarden, type Daemon } from '../../support/
 import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 import { encode, messages, text } from '../../support/wire.ts';
 
-/** What the fill below makes of a database; rates are chosen so that a stream lasts as long as the test needs. */
+/** The database size that the fill below produces. Rates are derived from it so that a stream lasts as long as a test needs. */
 const MIB = 3;
 
 let folder: string;
@@ -28,7 +28,7 @@ async function filled(): Promise<Cluster> {
   return cluster;
 }
 
-/** @param seconds how long a stream takes at least */
+/** @param seconds the minimum duration of a stream */
 function subjectOf(cluster: Cluster, seconds: number, name = 'product'): Product {
   return product({ folder: join(folder, name), cluster, clusterOptions: { backup: { maxRate: rate(seconds) } } });
 }
@@ -47,7 +47,7 @@ function leftOver(disk: string): string[] {
   return existsSync(join(disk, '.tmp')) ? readdirSync(join(disk, '.tmp')) : [];
 }
 
-/** Without etcdctl, which may need longer to start than the lock is held. */
+/** Avoids etcdctl, which may take longer to start than the lock is held. */
 async function lockHolder(cluster: Cluster): Promise<string> {
   const reply = await cluster.members[0]!.rpc.call('etcdserverpb.KV/Range', encode([1, LOCK]));
   return messages(reply, 2)
@@ -65,7 +65,7 @@ function locked(holder: string): Record<string, unknown> {
 
 describe('one cluster', () => {
   let cluster: Cluster;
-  /** Where a process was killed while it held the lock. */
+  /** A cluster in which a process was killed while it held the lock. */
   let orphaned: Cluster;
   let orphan: { pid: number; folder: string };
   beforeAll(async () => {
@@ -75,7 +75,7 @@ describe('one cluster', () => {
     const killed = startWarden(['backup', '--config', subject.configPath]);
     await until(
       async () => (await lockHolder(orphaned)) !== '',
-      () => `the lock was not taken:\n${killed.stderr()}`,
+      () => `the lock was not acquired:\n${killed.stderr()}`,
     );
     killed.kill('SIGKILL');
     await killed.done;
@@ -87,10 +87,10 @@ describe('one cluster', () => {
     if (orphan !== undefined) removeFolder(orphan.folder);
   });
 
-  test('fault 64: a backup outlives the lock of a killed process, and is taken when its lease has ended', async () => {
+  test('a backup waits for the lock of a killed process, and is taken when the lease has expired', async () => {
     expect(await lockHolder(orphaned)).toContain(`pid ${orphan.pid} `);
     expect(await orphaned.etcdctl(['lease', 'timetolive', (await leaseOf(orphaned, LOCK))!])).toContain('granted with TTL(30s)');
-    // It must end by itself: a lock that is gone earlier was given back by a process that lives.
+    // The lease must expire naturally. A lock that disappears earlier looks as if a running process had released it.
     await shortenLease(orphaned, LOCK, 8);
     const subject = subjectOf(orphaned, 0);
     const waiting = runWarden(['backup', '--config', subject.configPath]);
@@ -104,7 +104,7 @@ describe('one cluster', () => {
     expect(code, stderr + stdout).toBe(0);
   });
 
-  test('fault 62: of two backups at once one is taken and the other told who holds the lock, every time', async () => {
+  test('of two concurrent backups, one always succeeds and the other reports who holds the lock', async () => {
     const subject = subjectOf(cluster, 1);
     for (let round = 1; round <= 5; round++) {
       const results = await Promise.allSettled([subject.backup(), subject.backup()]);
@@ -115,7 +115,7 @@ describe('one cluster', () => {
     }
   });
 
-  test('the lock is given back before the index is built: the members are left alone by then', async () => {
+  test('the lock is released before the index is built, because the members are no longer involved', async () => {
     const holders = new Map<string, Promise<string>>();
     const progress = ({ step }: { readonly step: string }): void => {
       if (!holders.has(step)) holders.set(step, lockHolder(cluster));
@@ -125,7 +125,7 @@ describe('one cluster', () => {
     expect(await holders.get('index')).toBe('');
   });
 
-  test('fault 62: of two commands at once one takes the backup, and the other waits for it and reports it', async () => {
+  test('of two concurrent commands, one takes the backup, and the other waits for that backup and reports it', async () => {
     const { configPath, disk } = subjectOf(cluster, 4);
     const results = await Promise.all([1, 2].map(() => runWarden(['backup', '--config', configPath, '--json'])));
     expect(results.map(({ code }) => code)).toEqual([0, 0]);
@@ -139,11 +139,11 @@ describe('one cluster', () => {
     expect(leftOver(disk)).toEqual([]);
   });
 
-  test('a command that waited takes its own backup, if the other one lacks newer data', async () => {
+  test('a command that waited takes its own backup if the other backup lacks newer data', async () => {
     const { configPath, disk } = subjectOf(cluster, 4);
     const first = startWarden(['backup', '--config', configPath]);
     await until(async () => (await lockHolder(cluster)).includes(`pid ${first.pid} `), first.stderr);
-    // etcd has chosen what the snapshot contains when its first bytes arrive.
+    // Once the first bytes arrive, the content of the snapshot is fixed.
     await until(
       () => leftOver(disk).some((name) => (statSync(join(disk, '.tmp', name), { throwIfNoEntry: false })?.size ?? 0) > 0),
       first.stderr,
@@ -155,7 +155,7 @@ describe('one cluster', () => {
     expect(published(disk)).toHaveLength(2);
   });
 
-  test('fault 62: a slot is served once, however many try at once and again', async () => {
+  test('a slot is served once, regardless of concurrent attempts and retries', async () => {
     const subject = subjectOf(cluster, 0);
     for (let round = 0; round < 4; round++) {
       const slot = new Date().toISOString();
@@ -165,10 +165,10 @@ describe('one cluster', () => {
     expect(published(subject.disk)).toHaveLength(4);
   });
 
-  test('fault 64: a lock that holds something unreadable is named, and the hint says how to remove it', async () => {
+  test('a lock with an unreadable value is reported, and the hint explains how to remove it', async () => {
     const subject = subjectOf(cluster, 0);
     await cluster.etcdctl(['put', LOCK], { input: Buffer.from([0xff, 0x00, 0x7b]) });
-    await expect(subject.backup()).rejects.toMatchObject(locked('another process holds the lock'));
+    await expect(subject.backup()).rejects.toMatchObject(locked('another process holds the cluster lock'));
     await cluster.etcdctl(['put', LOCK, 'maintenance, ask Ada']);
     await expect(subject.backup()).rejects.toMatchObject(locked('maintenance, ask Ada'));
     expect(await workOn({ configFile: subject.configPath })).toMatchObject({ lock: 'maintenance, ask Ada' });
@@ -176,10 +176,10 @@ describe('one cluster', () => {
     expect(await subject.backup()).toMatchObject({ outcome: 'complete' });
   });
 
-  test('under NOSPACE a lock that was taken before still excludes and is given up, and without it the backup goes on and says so', async () => {
+  test('under NOSPACE, a lock acquired earlier still excludes others and is released, and the next backup runs without the lock and warns', async () => {
     const subject = subjectOf(cluster, 3);
     const running = subject.backup({ slot: new Date().toISOString() });
-    await until(async () => (await lockHolder(cluster)) !== '', 'the lock was not taken');
+    await until(async () => (await lockHolder(cluster)) !== '', 'the lock was not acquired');
     await cluster.raiseAlarm('NOSPACE', cluster.members[0]!);
     try {
       await expect(subject.backup()).rejects.toMatchObject(locked('(backup of main)'));
@@ -187,7 +187,7 @@ describe('one cluster', () => {
       expect(await lockHolder(cluster)).toBe('');
       const without = await subjectOf(cluster, 0).backup();
       expect(without.outcome).toBe('complete');
-      expect(without.warnings).toContainEqual({ code: 'no-lock', message: expect.stringContaining('NOSPACE is armed') as string });
+      expect(without.warnings).toContainEqual({ code: 'no-lock', message: expect.stringContaining('NOSPACE is active') as string });
     } finally {
       await running.catch(() => undefined);
       await cluster.disarmAlarms();
@@ -195,29 +195,29 @@ describe('one cluster', () => {
   });
 });
 
-// Each waits most of the time, so they wait together, each with a cluster and a folder of its own.
+// These tests mostly wait, so they run concurrently, each with its own cluster and directory.
 describe.concurrent('two at a time', () => {
-  test('a running snapshot is cut when somebody else holds the lock, and not when it was merely lost', async () => {
+  test('a running snapshot is aborted when another process holds the lock, but not when the lock was merely lost', async () => {
     const own = temporaryFolder('running');
     const [one, other] = await Promise.all([filled(), filled()]);
     await using _one = one;
     await using _other = other;
-    // A lock is renewed, and its loss found, after ten seconds.
+    // A lock is renewed after ten seconds, which is when its loss is detected.
     const subjectIn = (cluster: Cluster, name: string): Product =>
       product({ folder: join(own, name), cluster, clusterOptions: { backup: { maxRate: rate(15) } } });
     const [lost, taken] = [subjectIn(one, 'lost'), subjectIn(other, 'taken')];
     const results = Promise.allSettled([lost.backup(), taken.backup()]);
     for (const each of [one, other]) {
-      await until(async () => (await lockHolder(each)).includes(`pid ${process.pid} `), 'the lock was not taken');
+      await until(async () => (await lockHolder(each)).includes(`pid ${process.pid} `), 'the lock was not acquired');
       await endLease(each, LOCK);
     }
     await other.etcdctl(['put', LOCK, 'somebody else']);
-    await until(async () => (await lockHolder(one)).includes(`pid ${process.pid} `), 'the lock was not taken again');
+    await until(async () => (await lockHolder(one)).includes(`pid ${process.pid} `), 'the lock was not reacquired');
     const [kept, cut] = await results;
     expect(kept).toMatchObject({ status: 'fulfilled', value: { outcome: 'complete' } });
     expect(cut).toMatchObject({
       status: 'rejected',
-      reason: { code: 'locked', message: expect.stringContaining('somebody else holds it now') as string },
+      reason: { code: 'locked', message: expect.stringContaining('is now held by somebody else') as string },
     });
     expect(published(taken.disk)).toEqual([]);
     expect(leftOver(taken.disk)).toEqual([]);
@@ -247,18 +247,18 @@ describe.concurrent('two at a time', () => {
         leader = daemons.find((_, index) => leads[index]);
         return leads.filter(Boolean).length === 1;
       },
-      () => `no election:\n${daemons.map((daemon) => daemon.output()).join('\n')}`,
+      () => `no daemon became active:\n${daemons.map((daemon) => daemon.output()).join('\n')}`,
     );
     return { leader: leader!, standby: daemons.find((daemon) => daemon !== leader)! };
   }
 
-  test('fault 62: of two daemons no slot is backed up twice, the standby says that it is one, and takes over when the leader is killed', async () => {
+  test('with two daemons, no slot is backed up twice, and the standby logs its role and takes over when the active daemon is killed', async () => {
     await using cluster = await filled();
     const disk = temporaryFolder('shared');
     const daemons = await pair(cluster, disk, { schedule: '*/3 * * * * *', seconds: 0 });
     try {
       const { leader, standby } = await rolesOf(daemons);
-      // A process for each, and slots that come meanwhile are passed over.
+      // Each backup starts a process, and slots that fall due in the meantime are skipped.
       await until(() => published(disk).length >= 3, leader.output, { timeoutMs: 150_000 });
       expect(await Promise.all(daemons.map(async (daemon) => (await daemon.get('/healthz')).status))).toEqual([200, 200]);
       expect(standby.output()).toContain('standby: another daemon takes the backups');
@@ -276,7 +276,7 @@ describe.concurrent('two at a time', () => {
       copyFileSync(standby.configFile, configFile);
       expect((await standby.stop()).code).toBe(0);
       expect((await runWarden(['status', '--config', configFile])).stdout).toContain(
-        '\ndaemon: NONE IS ELECTED. Unless one has just started, no backup is taken by schedule',
+        '\ndaemon: NONE IS ACTIVE. Unless a daemon has just started, no scheduled backups are taken',
       );
     } finally {
       await Promise.all(daemons.map((daemon) => daemon[Symbol.asyncDispose]()));
@@ -284,7 +284,7 @@ describe.concurrent('two at a time', () => {
     }
   });
 
-  test('fault 66: of two daemons SIGTERM ends the old one within its grace of 5 s, its run leaves nothing, and the other goes on', async () => {
+  test('with two daemons, SIGTERM stops the active one within its 5 s grace period, its run leaves nothing behind, and the other takes over', async () => {
     await using cluster = await filled();
     const disk = temporaryFolder('shared');
     const daemons = await pair(cluster, disk, { schedule: '*/2 * * * * *', seconds: 60 });
@@ -293,11 +293,11 @@ describe.concurrent('two at a time', () => {
       await until(() => leader.output().includes('member chosen'), leader.output);
       const asked = performance.now();
       const ended = await leader.stop();
-      // Its stream would last a minute; what comes on top of the grace is for processes that end on a busy machine.
+      // The stream would last a minute. The margin beyond the grace period lets processes exit on a busy host.
       expect(performance.now() - asked).toBeLessThan(15_000);
       expect(ended.code, leader.output()).toBe(0);
       await until(() => standby.output().includes('member chosen'), standby.output);
-      expect(standby.output()).not.toContain('another process holds the lock');
+      expect(standby.output()).not.toContain('another process holds the cluster lock');
       expect((await standby.stop()).code).toBe(0);
       expect(published(disk)).toEqual([]);
       expect(leftOver(disk)).toEqual([]);
@@ -309,13 +309,13 @@ describe.concurrent('two at a time', () => {
   });
 });
 
-/** What `status` says of other processes. */
+/** Returns what `status` reports about other processes. */
 async function workOn({ configFile }: Pick<Daemon, 'configFile'>): Promise<unknown> {
   const result = await runWarden(['status', '--config', configFile, '--json']);
   return result.json<{ work: unknown }>().work;
 }
 
-/** Tries until nobody is in the way, as a daemon's retries do. */
+/** Retries until the lock is free, as a daemon does. */
 async function serve(subject: Product, slot: string): Promise<BackupResult['outcome']> {
   for (;;) {
     try {
@@ -327,7 +327,7 @@ async function serve(subject: Product, slot: string): Promise<BackupResult['outc
   }
 }
 
-/** A run that starts late makes the next slot be skipped, so that the time at which a backup began names its slot. */
+/** A run that starts late causes the next slot to be skipped, so the start time of a backup identifies its slot. */
 function expectOncePerSlot(disk: string, everyMs: number): void {
   const slots = published(disk).map((manifest) => Math.floor(Date.parse(manifest.time) / everyMs));
   expect(slots).toEqual([...new Set(slots)]);

@@ -9,7 +9,7 @@ import { startCluster, type Cluster } from '../../support/cluster.ts';
 import { startGateway, type Gateway } from '../../support/gateway.ts';
 import { product } from '../../support/product.ts';
 
-/** The block of the documentation that people will type on the worst night: executed here exactly as it stands. */
+/** The commands from the documentation that operators will type in an emergency. They are executed here verbatim. */
 const RECOVERY =
   /```sh recover-by-hand\n(.*?)```/s.exec(readFileSync(new URL('../../../docs/formats.md', import.meta.url), 'utf8'))?.[1] ?? '';
 
@@ -20,14 +20,14 @@ beforeAll(async () => {
 });
 afterAll(() => gateway?.stop());
 
-describe.each(minorsUnderTest())('fault 16: etcd %s', (minor) => {
+describe.each(minorsUnderTest())('etcd %s', (minor) => {
   let cluster: Cluster;
   const folder = mkdtempSync(join(tmpdir(), 'warden-matrix-'));
   const identity = join(folder, 'identity.txt');
   beforeAll(async () => {
     cluster = await startCluster({ minor, members: 1 });
     await cluster.fill({ keys: 500, valueBytes: 3000, seed: 7, compressible: true });
-    // fault 17: what a database may hold
+    // Add edge cases: an empty value and a very large value.
     await cluster.etcdctl(['put', 'empty', '']);
     await cluster.etcdctl(['put', '--', 'large'], { input: Buffer.alloc(1_500_000, 'x') });
     execFileSync(program('age-keygen'), ['-o', identity], { stdio: 'ignore' });
@@ -38,7 +38,7 @@ describe.each(minorsUnderTest())('fault 16: etcd %s', (minor) => {
   });
 
   test.each(['plain', 'encrypted'] as const)(
-    '%s: a backup is recovered by hand with zstd, age and etcdutl alone, and holds the revision that its manifest names',
+    '%s: a backup is recovered manually with only zstd, age and etcdutl, and has the revision that its manifest records',
     async (kind) => {
       const recipient = /public key: (\S+)/.exec(readFileSync(identity, 'utf8'))?.[1] ?? '';
       const subject = product({
@@ -81,7 +81,7 @@ describe.each(minorsUnderTest())('fault 16: etcd %s', (minor) => {
   );
 });
 
-/** Only the documented programs are on PATH; etcd 3.4 has no etcdutl, its etcdctl does that work. */
+/** Only the documented tools are on PATH. etcd 3.4 has no etcdutl, so its etcdctl is used instead. */
 function recoverByHand(minor: EtcdMinor, variables: Readonly<Record<string, string>>): void {
   mkdirSync(variables['OUT']!, { recursive: true });
   const script = join(variables['OUT']!, 'recover.sh');

@@ -17,13 +17,13 @@ const { signal } = new AbortController();
 let cluster: Cluster;
 beforeAll(async () => {
   cluster = await startCluster({ minor: '3.6', members: 1 });
-  // Does not compress, so that the object is written in several pieces.
+  // The data is incompressible, so that the object is written in several chunks.
   await cluster.fill({ keys: 120, valueBytes: 6000, seed: 19, compressible: false });
 });
 afterAll(() => cluster?.stop());
 
-describe('fault 19: the power is lost', () => {
-  test('at any system call of the first backup: whole or not there, and once it was reported nothing takes it away', async () => {
+describe('power loss', () => {
+  test('at any system call of the first backup: the backup is intact or absent, and is durable once it has been reported', async () => {
     const { subject, root } = folders();
     const [disk, withoutFiles, withoutFolders] = [new PoweredDisk(root), new PoweredDisk(root, 'file'), new PoweredDisk(root, 'folder')];
     const { calls, result } = await traced(subject, root, 'backup');
@@ -31,24 +31,24 @@ describe('fault 19: the power is lost', () => {
       expect(found.problems).toEqual([]);
       expect(found.whole).toEqual(reported || found.whole.length > 0 ? [result.id] : []);
     });
-    // Before and after, and what lies between: names without bytes, bytes without names.
+    // The states include before, after and in between: directory entries without data, and data without directory entries.
     expect(seen.states).toBeGreaterThan(20);
     expect(seen.statesWithBackup).toBeGreaterThan(0);
     expect(seen.statesWithBackup).toBeLessThan(seen.states);
 
-    // The same calls on a disk that is never told to keep bytes, or names: the check must find fault with both.
+    // Replay the same calls on disks that ignore file syncs or directory syncs. The check must fail for both.
     const faults = async (deaf: PoweredDisk): Promise<string[]> => {
       const found: string[] = [];
       await lookAtEveryState(deaf, calls, ({ whole, problems }, reported) => {
-        found.push(...problems.slice(0, 1), ...(reported && whole.length === 0 ? ['reported, and gone'] : []));
+        found.push(...problems.slice(0, 1), ...(reported && whole.length === 0 ? ['reported but lost'] : []));
       });
       return found;
     };
-    expect(await faults(withoutFiles)).toContainEqual(expect.stringMatching(/cannot be read|damaged|not whole/));
-    expect(await faults(withoutFolders)).toContain('reported, and gone');
+    expect(await faults(withoutFiles)).toContainEqual(expect.stringMatching(/cannot be read|damaged|not intact/));
+    expect(await faults(withoutFolders)).toContain('reported but lost');
   });
 
-  test('at any system call of a backup that prunes the one before: one of the two is whole at every moment', async () => {
+  test('at any system call of a backup that prunes its predecessor: one of the two is always intact', async () => {
     const { subject, root } = folders({ keepLast: 1 });
     const first = await subject.backup();
     const disk = new PoweredDisk(root);
@@ -64,7 +64,7 @@ describe('fault 19: the power is lost', () => {
     expect([...kinds].sort()).toEqual(['first', 'first and second', 'second']);
   });
 
-  test('at any system call of a backup to two folders: each for itself holds the whole backup or nothing', async () => {
+  test('at any system call of a backup to two directories: each holds either the intact backup or nothing', async () => {
     const local = (path: string): Record<string, string> => ({ type: 'local', path });
     const { subject, root } = folders({}, (at) => ({ stores: { disk: local(join(at, 'backups')), second: local(join(at, 'second')) } }));
     const disks = { backups: new PoweredDisk(root), second: new PoweredDisk(root) };
@@ -79,7 +79,7 @@ describe('fault 19: the power is lost', () => {
     }
   });
 
-  test('on a writer that renames without a sync, which the same check finds out', async () => {
+  test('during a rename without a sync loses data, which the same check detects', async () => {
     const { subject, root } = folders();
     await subject.backup();
     const copy = join(root, 'copy');
@@ -104,11 +104,11 @@ describe('fault 19: the power is lost', () => {
       calls,
       ({ whole, problems }, reported) => {
         for (const problem of problems) found.add(problem.replace(/\d{8}T\S+/, 'ID').replace(/:.*/, ''));
-        if (reported && whole.length === 0) found.add('reported, and gone');
+        if (reported && whole.length === 0) found.add('reported but lost');
       },
       'copy',
     );
-    expect(found).toContain('reported, and gone');
+    expect(found).toContain('reported but lost');
     expect([...found].some((problem) => problem.startsWith('ID'))).toBe(true);
   });
 });
@@ -118,7 +118,7 @@ interface Reported {
   readonly prune?: { readonly lines: readonly unknown[] };
 }
 
-/** `root` is what the disk holds: the store and, as in real life, the configuration beside it. */
+/** `root` is the simulated disk. It holds the store and, as in production, the configuration next to it. */
 function folders(
   retention: Record<string, number> = {},
   options: (root: string) => Record<string, unknown> = () => ({}),
@@ -140,7 +140,7 @@ interface Found {
   readonly problems: readonly string[];
 }
 
-/** Plays the calls, and looks at every content that the disk may have after each of them. */
+/** Replays the calls, and checks every state that the disk can have after each call. */
 async function lookAtEveryState(
   disk: PoweredDisk,
   calls: readonly Call[],
@@ -155,7 +155,7 @@ async function lookAtEveryState(
   for (const [index, call] of calls.entries()) {
     if (!disk.apply(call)) continue;
     for (const state of disk.afterPowerLoss()) {
-      // What lies beside the store is of no account.
+      // Files outside the store are irrelevant.
       const key = state.key
         .split('\n')
         .filter((line) => line.startsWith(`${store}/`))
@@ -178,7 +178,7 @@ async function lookAtEveryState(
   return { states: seen.size, statesWithBackup };
 }
 
-/** As the next start finds it: what is listed must be whole to the last byte, and the sweep clears the temporary files. */
+/** Inspects a state as the next start would find it. Listed backups must be intact, and the sweep must remove the temporary files. */
 async function examine(state: DiskState, folder: string, name: string): Promise<Found> {
   materialise(state, folder);
   const store = openLocalStore({ type: 'local', name: 'disk', path: join(folder, name) });
@@ -196,9 +196,9 @@ async function examine(state: DiskState, folder: string, name: string): Promise<
       continue;
     }
     const content = await hashContent(store, dataKey('main', id, manifest.stored.encryption), { signal }).catch((error: Error) => error);
-    if (content instanceof Error) problems.push(`${id} is not whole: ${content.message}`);
+    if (content instanceof Error) problems.push(`${id} is not intact: ${content.message}`);
     else if (content.storedSha256 !== manifest.stored.sha256 || content.plainSha256 !== manifest.plain.sha256)
-      problems.push(`${id} is not whole: other bytes`);
+      problems.push(`${id} is not intact: the bytes differ`);
     else whole.push(id);
   }
   const temporary = join(folder, name, '.tmp');

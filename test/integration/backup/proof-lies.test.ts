@@ -12,7 +12,7 @@ import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { GrpcFailure, startFakeMember, type FakeMember } from '../../support/fake-member.ts';
 import { encode, integer } from '../../support/wire.ts';
 
-/** Members that lie, lag, hang and refuse: no real one does so when it is asked to. */
+/** Tests proofs against fake members that return wrong hashes, lag, hang or reject requests, which real members do not do on demand. */
 const HASH_KV = 'etcdserverpb.Maintenance/HashKV';
 const RIGHT = 4_000_000_000;
 const WRONG = 1_234;
@@ -22,7 +22,7 @@ const members: FakeMember[] = [];
 afterEach(() => Promise.all(members.splice(0).map((member) => member.close())));
 
 interface Manner {
-  /** Of each answer; the last one is repeated. */
+  /** The hash of each response in turn. The last hash is repeated. */
   readonly hashes?: readonly number[];
   readonly compactRevision?: bigint;
   readonly hashRevision?: bigint;
@@ -33,7 +33,7 @@ interface Manner {
   readonly memberId?: bigint;
 }
 
-/** Followers m1, m2, … in the order of asking. */
+/** Starts the followers m1, m2, … in the order in which they are queried. */
 async function cluster(...manners: readonly Manner[]): Promise<Subject> {
   for (const [index, manner] of manners.entries()) {
     const member = await startFakeMember({
@@ -110,7 +110,7 @@ interface Question {
   readonly local?: Partial<LocalHash>;
   readonly compactRevision?: bigint;
   readonly voters?: number;
-  /** The member that gave the file. */
+  /** The member that streamed the snapshot. */
   readonly source?: string;
 }
 
@@ -136,8 +136,8 @@ async function prove(subject: Subject, question: Question = {}): Promise<{ verdi
 
 const asks = (): number[] => members.map((member) => member.count(HASH_KV));
 
-describe('one member answers', () => {
-  test('with the hash of the file: proved, and nobody else is asked', async () => {
+describe('one member responds', () => {
+  test('with the hash of the file: the backup is proved, and no other member is queried', async () => {
     const { verdict } = await prove(await cluster({}, {}));
     expect(verdict).toEqual({
       proof: {
@@ -153,24 +153,24 @@ describe('one member answers', () => {
     expect(asks()).toEqual([1, 0]);
   });
 
-  test('with another hash than the first count of the file, but that of the second: two keys shared a digest, nobody is alarmed', async () => {
+  test('with a hash that matches only the second computation over the file: two keys shared a digest, and there is no warning', async () => {
     const { verdict } = await prove(await cluster({}, {}), { local: { hash: async () => WRONG } });
     expect(verdict).toMatchObject({ proof: { members: ['m1'] }, warnings: [] });
     expect(asks()).toEqual([1, 0]);
   });
 
   test.each([
-    ['a remembered one of an earlier compaction', { compactRevision: 4n }, 'answered for compact revision 4'],
-    ['one of another revision', { hashRevision: 90n }, 'answered for revision 90'],
-    ['one of a compaction beyond the file', { compactRevision: 101n }, 'is compacted up to 101'],
+    ['a cached hash from an earlier compaction', { compactRevision: 4n }, 'returned a hash for compact revision 4'],
+    ['a hash of a different revision', { hashRevision: 90n }, 'returned a hash for revision 90'],
+    ['a hash after a compaction beyond the revision of the file', { compactRevision: 101n }, 'is compacted up to 101'],
   ])('with a hash that cannot be compared: %s', async (_what, manner, reason) => {
     const { verdict } = await prove(await cluster(manner), { compactRevision: 12n });
     expect(verdict).toMatchObject({ unproved: { code: 'revision-compacted', reason: expect.stringContaining(reason) as string } });
   });
 });
 
-describe('a member that gives no hash', () => {
-  test('a follower that is gone is passed over', async () => {
+describe('a member that returns no hash', () => {
+  test('an unreachable follower is skipped', async () => {
     const subject = await cluster({}, {});
     await members[0]!.close();
     const { verdict, asked } = await prove(subject);
@@ -178,7 +178,7 @@ describe('a member that gives no hash', () => {
     expect(asked.failures).toMatchObject([{ code: 'unreachable' }]);
   });
 
-  test('who does not answer in time is still frozen, so nobody else is asked', async () => {
+  test('a member that times out is still blocked, so no other member is queried', async () => {
     const subject = await cluster({ hangs: true }, {});
     const { verdict } = await prove({ ...subject, options: { ...subject.options, timeoutMs: 300 } });
     expect(verdict).toEqual({ unproved: { code: 'timeout', reason: expect.stringContaining('within 300 ms') as string }, warnings: [] });
@@ -189,13 +189,13 @@ describe('a member that gives no hash', () => {
     [Code.OUT_OF_RANGE, 'etcdserver: mvcc: required revision has been compacted', 'revision-compacted'],
     [Code.UNKNOWN, 'auth: permission denied', 'permission-denied'],
     [Code.PERMISSION_DENIED, 'etcdserver: permission denied', 'permission-denied'],
-  ])('a refusal that all would repeat is asked for once: %s %s', async (code, details, expected) => {
+  ])('a request that all members would reject is sent only once: %s %s', async (code, details, expected) => {
     const { verdict } = await prove(await cluster({ fails: new GrpcFailure(code, details) }, {}));
     expect(verdict).toMatchObject({ unproved: { code: expected }, warnings: [] });
     expect(asks()).toEqual([1, 0]);
   });
 
-  test('a follower that lags is waited for', async () => {
+  test('the proof waits for a lagging follower', async () => {
     const subject = await cluster({ revision: 90n }, {});
     setTimeout(() => (members[0]!.revision = REVISION), 300);
     const { verdict } = await prove(subject);
@@ -203,15 +203,15 @@ describe('a member that gives no hash', () => {
     expect(asks()[0]).toBeGreaterThan(1);
   });
 
-  test('an address that leads to another member proves nothing for this one', async () => {
+  test('an endpoint that leads to a different member proves nothing for the expected member', async () => {
     const { verdict } = await prove(await cluster({ memberId: 77n }, {}));
     expect(verdict).toMatchObject({
       proof: { members: ['m2'] },
-      warnings: [{ message: expect.stringContaining('another member') as string }],
+      warnings: [{ message: expect.stringContaining('leads to a different member') as string }],
     });
   });
 
-  test('who has gone or changed since the first look is not asked at all', async () => {
+  test('a member that has disappeared or changed since the first probe is not queried', async () => {
     const { access, statuses } = await cluster({}, {}, {});
     const view = viewOfStatuses(statuses);
     await members[0]!.close();
@@ -220,10 +220,10 @@ describe('a member that gives no hash', () => {
   });
 });
 
-describe('a member with other data than the file', () => {
+describe('a member with different data than the file', () => {
   const LIAR = { hashes: [WRONG] };
 
-  test('the others are asked, and when all differ the file is suspect', async () => {
+  test('the other members are queried, and the file is suspect if all of them differ', async () => {
     const { verdict } = await prove(await cluster(LIAR, LIAR, LIAR));
     expect(verdict).toMatchObject({
       unproved: { code: 'differs' },
@@ -232,61 +232,61 @@ describe('a member with other data than the file', () => {
     expect(asks()).toEqual([1, 1, 1]);
   });
 
-  test('so it is when the only member differs from its own file', async () => {
+  test('the file is also suspect when the only member differs from its own snapshot', async () => {
     expect((await prove(await cluster(LIAR))).verdict).toMatchObject({
       unproved: { code: 'differs' },
       suspect: expect.any(String) as string,
     });
   });
 
-  test('when none of the others can be asked nobody can tell', async () => {
+  test('the result is inconclusive when no other member can be queried', async () => {
     expect((await prove(await cluster(LIAR), { voters: 3 })).verdict).toEqual({
-      unproved: { code: 'inconclusive', reason: expect.stringContaining('no other member could be asked') as string },
+      unproved: { code: 'inconclusive', reason: expect.stringContaining('no other member could be queried') as string },
       warnings: [],
     });
   });
 
-  test('releases that are known to hash wrongly make nobody suspect', async () => {
+  test('releases with known hash bugs do not make a backup suspect', async () => {
     const { verdict } = await prove(await cluster({ ...LIAR, version: '3.5.9' }));
     expect(verdict).toMatchObject({ unproved: { code: 'inconclusive', reason: expect.stringContaining('#15919') as string } });
     expect(verdict).not.toHaveProperty('suspect');
   });
 
-  test('when one of the others agrees the file is proved, and the disagreement is found again', async () => {
+  test('when another member agrees, the file is proved and the disagreement is confirmed', async () => {
     const { verdict } = await prove(await cluster(LIAR, {}, {}));
     expect(verdict).toMatchObject({
       proof: { members: ['m2', 'm3'] },
       disagreement: {
         members: ['m1'],
-        reason: 'm1 has other data than m2 at revision 100',
+        reason: 'm1 has different data than m2 at revision 100',
         wrong: [{ id: '1', name: 'm1' }],
       },
     });
     expect(asks()).toEqual([3, 3, 1]);
   });
 
-  test('a file with the data of most voters is good, and a warning names the others', async () => {
+  test('a file with the data of a majority of the voters is valid, and a warning names the other members', async () => {
     const { verdict } = await prove(await cluster(LIAR, {}, {}), { source: 'm3' });
     expect(verdict).not.toHaveProperty('suspect');
     expect(verdict).toMatchObject({
       isOfMost: true,
       warnings: [{ code: 'members-disagree', message: 'm1 had other data; this backup has the data of most members (m3, m2)' }],
     });
-    // The member that gave the data need not be asked for the majority.
+    // The member that streamed the snapshot counts toward the majority without being queried.
     expect(asks()).toEqual([3, 3, 0]);
   });
 
-  test('a file of the only member that differs from the others is suspect, and that member is named', async () => {
+  test('a file from the only member that differs is suspect, and that member is named', async () => {
     const { verdict } = await prove(await cluster({}, LIAR, LIAR), { source: 'm1' });
     expect(verdict).toMatchObject({
       suspect: expect.stringMatching(
-        /^members disagree, and most of them have other data than this backup: m2, m3 have other data than m1/,
+        /^members disagree, and a majority has different data than this backup: m2, m3 have different data than m1/,
       ) as string,
       disagreement: { members: ['m2', 'm3'], wrong: [{ id: '1', name: 'm1' }] },
     });
   });
 
-  test('of two voters with different data, none is called wrong', async () => {
+  test('when two voters have different data, neither is reported as wrong', async () => {
     const { verdict } = await prove(await cluster(LIAR, {}), { source: 'm2' });
     expect(verdict).toMatchObject({
       suspect: expect.stringContaining('no data has a majority') as string,
@@ -296,10 +296,10 @@ describe('a member with other data than the file', () => {
   });
 
   test.each([
-    ['it was a passing thing', { hashes: [WRONG, RIGHT] }, 'have the same data at revision 100'],
-    ['its release is known to hash wrongly', { hashes: [WRONG], version: '3.4.33' }, '#18274'],
-    ['the members are compacted between the answers', { hashes: [WRONG], compactRevision: 7n }, 'before and after a compaction'],
-  ])('nobody is alarmed when %s', async (_what, manner, reason) => {
+    ['the difference was transient', { hashes: [WRONG, RIGHT] }, 'have the same data at revision 100'],
+    ['the release has a known hash bug', { hashes: [WRONG], version: '3.4.33' }, '#18274'],
+    ['the members are compacted between the responses', { hashes: [WRONG], compactRevision: 7n }, 'before and after a compaction'],
+  ])('no disagreement is reported when %s', async (_what, manner, reason) => {
     const { verdict } = await prove(await cluster(manner, {}));
     expect(verdict).toMatchObject({
       proof: { members: ['m2'] },

@@ -31,13 +31,13 @@ function subjectOf(cluster: Pick<Cluster, 'endpoints'>, clusterOptions: Readonly
 
 const HOUR = 3_600_000;
 
-/** A clock so many hours from now. */
+/** Returns a clock that is fixed at the given number of hours from now. */
 function inHours(hours: number): { now: () => Date } {
   const at = Date.now() + hours * HOUR;
   return { now: () => new Date(at) };
 }
 
-/** Begins `act` when bytes of the stream have arrived; a rate limit gives it the time to end before the stream does. */
+/** Starts `act` when the first bytes of the stream have arrived. A rate limit lets it finish before the stream does. */
 function inTheStream(act: () => Promise<unknown>): { changes: Partial<JobContext>; done: () => Promise<unknown> } {
   let acted: Promise<unknown> | undefined;
   const progress = (event: ProgressEvent): void => {
@@ -46,7 +46,7 @@ function inTheStream(act: () => Promise<unknown>): { changes: Partial<JobContext
   return { changes: { progress }, done: async () => acted };
 }
 
-/** Without etcdctl, which may need longer to start than the stream lasts. */
+/** Avoids etcdctl, which may take longer to start than the stream lasts. */
 async function compact(cluster: Cluster, revision: bigint): Promise<void> {
   await cluster.members[0]!.rpc.call('etcdserverpb.KV/Compact', encode([1, revision]));
 }
@@ -59,10 +59,10 @@ function survey(subject: Product): Promise<ReturnType<typeof surveyOf>> {
   });
 }
 
-test('many small keys count for what they are: their stall is foretold on the first backup and on later ones', async () => {
+test('the predicted stall accounts for many small keys, on the first backup and on later ones', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 1 });
   await cluster.fill({ keys: 100_000, valueBytes: 16 });
-  // A list of so many keys takes a member a tenth of a second, their 9 MB take it a two-hundredth.
+  // A member needs about 100 ms to list this many keys, but only about 5 ms to hash their 9 MB.
   const refused = await subjectOf(cluster, { proof: { maxStall: '50ms' } }).backup();
   expect(refused).toMatchObject({ outcome: 'complete', unproved: { code: 'stall-too-long' } });
   const proved = await subjectOf(cluster, { proof: { maxStall: '10m' } }).backup({}, inHours(1));
@@ -81,7 +81,7 @@ describe('three members of 3.6', () => {
   });
   afterAll(() => cluster?.stop());
 
-  test('a backup is proved by one follower, each time by another one, and by everybody once a day, the leader last', async () => {
+  test('a backup is proved by one follower in rotation, and once a day by all members, the leader last', async () => {
     const subject = subjectOf(cluster);
     const leader = (await cluster.leader()).name;
     const followers = (await cluster.followers()).map(({ name }) => name);
@@ -102,7 +102,7 @@ describe('three members of 3.6', () => {
     expect(all.stall!.predictedMs).toBeLessThan(100);
   });
 
-  test('a member that is asked alone proves nothing, and the backup says how far it may be behind', async () => {
+  test('a single reachable member proves nothing, and the backup reports how far behind it may be', async () => {
     const [follower] = await cluster.followers();
     const last = await subjectOf(cluster).backup();
     const subject = subjectOf({ endpoints: [follower!.endpoint] }, { discover: false });
@@ -110,15 +110,15 @@ describe('three members of 3.6', () => {
     expect(alone.proof).toBeUndefined();
     expect(alone).toMatchObject({
       outcome: 'complete',
-      unproved: { code: 'no-voter', reason: `${follower!.name} gave the data, and no other member could be compared with it` },
+      unproved: { code: 'no-voter', reason: `${follower!.name} streamed the snapshot, and no other member could be compared with it` },
       warnings: expect.arrayContaining([
-        { code: 'lagging-member', message: expect.stringContaining(`only ${follower!.name} of 3 voters was asked`) },
+        { code: 'lagging-member', message: expect.stringContaining(`only ${follower!.name} of 3 voters was queried`) },
       ]),
     });
     expect(BigInt(alone.revision)).toBeGreaterThanOrEqual(BigInt(last.revision));
   });
 
-  test('a compaction between the snapshot and the question changes the question, not the answer', async () => {
+  test('the proof succeeds at the new compact revision after a compaction between the snapshot and the hash request', async () => {
     const subject = subjectOf(cluster, { backup: { maxRate: '1MiB' } });
     const revision = await cluster.revision();
     const compacting = inTheStream(() => compact(cluster, revision - 5n));
@@ -128,7 +128,7 @@ describe('three members of 3.6', () => {
     expect(BigInt(result.compactRevision)).toBeLessThan(revision - 5n);
   });
 
-  test('a cluster that has compacted past the revision gives no proof any more: the backup stands, and says why', async () => {
+  test('after a compaction past the revision of the backup, no proof is possible: the backup is kept and records the reason', async () => {
     const subject = subjectOf(cluster, { backup: { maxRate: '1MiB' } });
     const passing = inTheStream(async () => {
       await cluster.fill({ keys: 10, valueBytes: 10, prefix: '/later/' });
@@ -143,7 +143,7 @@ describe('three members of 3.6', () => {
     expect((await survey(subject)).proof).toMatchObject({ newestProvedMs: undefined, wanting: [] });
   });
 
-  test('a stall that would be too long is not asked for: the backup is published at once, and proved later', async () => {
+  test('if the stall would be too long, no hash is requested: the backup is published immediately and proved later', async () => {
     await cluster.fill({ keys: 5_000, valueBytes: 1_000, prefix: '/more/' });
     const subject = subjectOf(cluster, { proof: { maxStall: '1ms' } });
     const result = await subject.backup();
@@ -158,14 +158,14 @@ describe('three members of 3.6', () => {
     expect((await survey(subject)).proof).toMatchObject({ newestProvedMs: expect.any(Number) as number, wanting: [] });
   });
 
-  test('with proofs switched off nobody is asked', async () => {
+  test('with proofs disabled, no member is queried', async () => {
     const result = await subjectOf(cluster, { proof: { enabled: false } }).backup();
     expect(result).toMatchObject({ outcome: 'complete', unproved: { code: 'disabled' } });
     expect(result).not.toHaveProperty('stall');
     expect(result.warnings.map(({ code }) => code)).not.toContain('unproved');
   });
 
-  test('a follower that hangs costs its deadline, not the proof', async () => {
+  test('a hung follower costs one timeout, but does not prevent the proof', async () => {
     const [hanging, other] = (await cluster.followers()) as [Member, Member];
     hanging.pause();
     try {
@@ -198,11 +198,11 @@ describe('a member whose database is corrupted', () => {
   });
   afterAll(() => cluster?.stop());
 
-  test('members that disagree are found out when all are asked: the wrong one is named, and the backup of the others is good', async () => {
+  test('querying all members detects a disagreement: the wrong member is named, and a backup from the others is valid', async () => {
     const subject = subjectOf(cluster, { proof: { members: 'all' } });
     const result = await subject.backup();
     expect(result.disagreement?.members).toEqual([corrupt.name]);
-    expect(result.disagreement?.reason).toMatch(/other data than .* at revisions? \d+/);
+    expect(result.disagreement?.reason).toMatch(/different data than .* at revisions? \d+/);
     expect(result.disagreement?.wrong).toEqual([{ id: (await corrupt.status()).memberId.toString(16), name: corrupt.name }]);
     expect(result).not.toHaveProperty('suspect');
     expect(result.warnings).toContainEqual({
@@ -212,25 +212,25 @@ describe('a member whose database is corrupted', () => {
     expect(new Set(result.proof?.members)).toEqual(new Set(sound));
     expect(readManifest(subject.disk, result)).toMatchObject({ disagreement: result.disagreement });
     expect((await survey(subject)).proof.disagreement).toEqual(result.disagreement);
-    // Doubted members are asked each time, whoever has his turn.
+    // Members under suspicion are queried every time, regardless of the rotation.
     const next = await subjectOf(cluster).backup();
     expect(next.disagreement?.members).toEqual([corrupt.name]);
   });
 
-  test('a snapshot of the corrupt member is proved by itself alone, and so is suspect', async () => {
+  test('a snapshot of the corrupt member is proved only by that member, and is therefore suspect', async () => {
     const subject = subjectOf(cluster, { member: corrupt.endpoint });
     let result = await subject.backup();
-    // Its turn comes when the other follower has had his.
+    // The corrupt member is queried once the other follower has had its turn.
     if (result.disagreement === undefined) result = await subject.backup({}, inHours(1));
     expect(result).toMatchObject({ member: corrupt.name, proof: { members: [corrupt.name] } });
-    expect(result.suspect).toContain('most of them have other data than this backup');
+    expect(result.suspect).toContain('a majority has different data than this backup');
     expect(result.disagreement?.wrong?.map(({ name }) => name)).toEqual([corrupt.name]);
     expect(sound).toEqual(expect.arrayContaining([...result.disagreement!.members]));
   });
 });
 
-describe('a member whose file is damaged inside', () => {
-  /** A member that streams a real database, one of whose leaves says that it has more records than fit, with a trailer that is right. */
+describe('a member whose database file is internally damaged', () => {
+  /** Starts a member that streams a real database with a valid trailer, in which one leaf page declares more records than fit. */
   async function damagedMember(): Promise<FakeMember> {
     await using cluster = await startCluster({ minor: '3.6' });
     await cluster.fill({ keys: 500, valueBytes: 100 });
@@ -246,7 +246,7 @@ describe('a member whose file is damaged inside', () => {
     return startFakeMember({ revision, snapshot: { database } });
   }
 
-  test('fault 9: the only member has a corrupt file with a valid SHA-256: kept, marked suspect with the place, never counted as verified', async () => {
+  test('a corrupt file with a valid SHA-256 from the only member is kept, marked suspect with the damaged page, and never counted as verified', async () => {
     await using member = await damagedMember();
     const subject = subjectOf({ endpoints: [member.endpoint] }, { coordinate: false, discover: false });
     const result = await subject.backup();
@@ -274,14 +274,14 @@ describe('a member whose file is damaged inside', () => {
   });
 });
 
-test('where authentication is on, the question is asked with the login of the snapshot', async () => {
+test('with authentication enabled, the hash request uses the same credentials as the snapshot', async () => {
   await using cluster = await startCluster({ minor: '3.5', auth: true });
   await cluster.fill({ keys: 50, valueBytes: 100 });
   expect(await subjectOf(cluster, { user: 'root', password: 'root' }).backup()).toMatchObject({ proof: { members: ['m1'] } });
 });
 
 describe.each(minorsUnderTest())('a single member of %s', (minor) => {
-  test('proves its own snapshot, after compactions too', async () => {
+  test('proves its own snapshot, including after compactions', async () => {
     await using cluster = await startCluster({ minor, flags: ['--auto-compaction-retention=0'] });
     await cluster.fill({ keys: 300, valueBytes: 100 });
     await cluster.fill({ keys: 100, valueBytes: 100, seed: 2 });

@@ -1,5 +1,8 @@
 // @programs etcd etcd-3.6
-/** Every etcd that was started with its defaults has the same cluster id and member id. None is taken for another one. */
+/**
+ * Every etcd that is started with its defaults has the same cluster ID and member ID. These tests check that none is
+ * mistaken for another.
+ */
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { minorsUnderTest, program, type EtcdMinor } from '../../../tools/programs.ts';
@@ -20,7 +23,7 @@ afterEach(async () => {
   removeFolder(folder);
 });
 
-/** @param name of its data directory */
+/** @param name the name of the data directory */
 async function etcdWith(minor: EtcdMinor, name: string, keys: number): Promise<PlainEtcd> {
   const etcd = await startPlainEtcd(minor, join(folder, name));
   running.push(etcd);
@@ -37,7 +40,7 @@ async function ids(): Promise<string[]> {
 }
 
 describe.each(minorsUnderTest())('etcd %s', (minor) => {
-  test('the only backup of an etcd stays when its data directory was deleted and another one with the same keys is backed up', async () => {
+  test('the only backup of an etcd is kept when its data directory was deleted and a different etcd with the same keys is backed up', async () => {
     const first = await etcdWith(minor, 'first', 5);
     expect((await backup(first)).code).toBe(0);
     const kept = await ids();
@@ -52,7 +55,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
   });
 });
 
-test('a restore by etcdutl with the same name, URLs and token is no continuation, with and without raised revisions', async () => {
+test('an etcdutl restore with the same name, URLs and token does not continue the history, with or without bumped revisions', async () => {
   const before = await etcdWith('3.6', 'before', 30);
   expect((await backup(before)).code).toBe(0);
   const snapshot = join(folder, 'snapshot.db');
@@ -64,19 +67,19 @@ test('a restore by etcdutl with the same name, URLs and token is no continuation
   for (const [name, ...flags] of [['plain'], ['raised', '--bump-revision', '1000000000', '--mark-compacted']]) {
     await run(program('etcdutl', '3.6'), ['snapshot', 'restore', snapshot, `--data-dir=${join(folder, name!)}`, ...flags]);
     const etcd = await etcdWith('3.6', name!, 40);
-    expect(await backup(etcd)).toMatchObject({ code: 14, stderr: expect.stringContaining('not the one of the earlier backups') });
+    expect(await backup(etcd)).toMatchObject({ code: 14, stderr: expect.stringContaining('does not match its earlier backups') });
     await etcd.stop();
   }
   expect(await ids()).toEqual(kept);
 });
 
-test('keys of one etcd are not put into another one that has its ids', async () => {
+test('keys from one etcd are not written to a different etcd with the same IDs', async () => {
   const dev = await etcdWith('3.6', 'dev', 5);
   const production = await etcdWith('3.6', 'production', 3);
   expect((await backup(dev)).code).toBe(0);
   const put = (etcd: PlainEtcd, ...more: string[]): Promise<Called> =>
     called(['get', 'latest', 'k5', '--put', '--yes', '--from', join(folder, 'store'), '--endpoints', etcd.endpoint, ...more]);
-  expect(await put(production)).toMatchObject({ code: 14, stderr: expect.stringContaining('belong to different etcds') });
+  expect(await put(production)).toMatchObject({ code: 14, stderr: expect.stringContaining('belong to different etcd clusters') });
   expect(await production.etcdctl('get', 'k5')).toBe('');
   await dev.etcdctl('del', 'k5');
   expect((await put(dev)).code).toBe(0);
@@ -84,7 +87,7 @@ test('keys of one etcd are not put into another one that has its ids', async () 
   expect((await put(production, '--accept-cluster')).code).toBe(0);
 });
 
-test('two first backups at the same time are of one generation, and the next one prunes', async () => {
+test('two concurrent first backups belong to one generation, and the next backup prunes them', async () => {
   const etcd = await etcdWith('3.6', 'etcd', 20);
   const both = await Promise.all([backup(etcd, '--no-coordinate'), backup(etcd, '--no-coordinate')]);
   expect(both.map(({ code }) => code)).toEqual([0, 0]);
@@ -92,12 +95,12 @@ test('two first backups at the same time are of one generation, and the next one
   expect(await ids()).toHaveLength(1);
 });
 
-test('status and doctor do not call a cluster protected by the backups of another one', async () => {
+test('status and doctor do not report a cluster as protected by the backups of a different cluster', async () => {
   const backedUp = await etcdWith('3.6', 'backed-up', 3);
   expect((await backup(backedUp)).code).toBe(0);
   await using other = await startCluster({ minor: '3.6', members: 1 });
   const from = ['--endpoints', other.endpoints[0]!, '--from', join(folder, 'store')];
   const status = await called(['status', ...from]);
-  expect(status).toMatchObject({ code: 1, stdout: expect.stringMatching(/NOT PROTECTED: .*the cluster id is/) });
-  expect((await called(['doctor', ...from])).stdout).toContain('the stored backups are not of this cluster');
+  expect(status).toMatchObject({ code: 1, stdout: expect.stringMatching(/NOT PROTECTED: .*the cluster ID is/) });
+  expect((await called(['doctor', ...from])).stdout).toContain('the stored backups do not belong to this cluster');
 });

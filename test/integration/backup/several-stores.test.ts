@@ -23,7 +23,7 @@ import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 const EVERY: readonly S3Verb[] = ['List', 'PutObject', 'Create', 'UploadPart', 'Complete', 'Get', 'Head', 'Delete', 'Abort', 'ListUploads'];
 const UNAVAILABLE: FaultAction = { status: 503, code: 'ServiceUnavailable' };
 
-/** Small: one PUT. Large: several parts, of values that do not compress. */
+/** A backup of `small` needs one PUT. A backup of `large`, whose values are incompressible, needs a multipart upload. */
 let small: Cluster;
 let large: Cluster;
 let gateway: Gateway;
@@ -72,7 +72,7 @@ function down(): void {
   for (const verb of EVERY) proxy.fail({ verb, times: Infinity, action: UNAVAILABLE });
 }
 
-/** What every store shows. */
+/** Reads the catalog of all stores. */
 function read(of: Product): Promise<Catalog> {
   const { signal, logger } = of.context();
   return withStores(of.config, Object.keys(of.config.stores), logger, (stores) => readCatalog(stores, 'main', { signal }));
@@ -92,8 +92,8 @@ const dataOf = (id: string): string => `${id}.db.zst`;
 const objects = (path: string): string[] =>
   existsSync(path) ? readdirSync(path).filter((name) => statSync(join(path, name), { throwIfNoEntry: false })?.isFile()) : [];
 
-describe('one of two stores does not answer', () => {
-  test('the backup is partial, ends with exit code 3, is listed and opens; copy --missing completes it', async () => {
+describe('one of two stores is unavailable', () => {
+  test('the backup is partial, exits with code 3, is listed and is readable; copy --missing completes it', async () => {
     const of = subject();
     down();
     const made = await called(['backup', '--config', of.configPath, '--json']);
@@ -121,7 +121,7 @@ describe('one of two stores does not answer', () => {
     expect(readFileSync(onS3(dataOf(id))).equals(readFileSync(onDisk(dataOf(id))))).toBe(true);
   });
 
-  test('where only the manifest is missing, copy writes that and not the data again', async () => {
+  test('when only the manifest is missing, copy writes the manifest without uploading the data again', async () => {
     const of = subject();
     proxy.fail({ verb: 'PutObject', path: '.json', times: Infinity, action: UNAVAILABLE });
     const { id, outcome } = await of.backup();
@@ -134,7 +134,7 @@ describe('one of two stores does not answer', () => {
     expect(states(await read(of))).toEqual([[id, 'complete']]);
   });
 
-  test('data without a manifest that is not what was written is not adopted, but replaced', async () => {
+  test('corrupt data without a manifest is replaced instead of adopted', async () => {
     const of = subject();
     const { id } = await of.backup();
     const [manifest] = objects(onDisk()).filter((name) => name.endsWith('.json'));
@@ -145,9 +145,9 @@ describe('one of two stores does not answer', () => {
     expect((await verify(of)).map(({ outcome }) => outcome)).toEqual(['ok', 'ok']);
   });
 
-  test('a folder that cannot be used does not keep the bucket from its backup; once it is back the copy comes from there', async () => {
+  test('an unusable directory does not prevent the backup to the bucket, and later gets its copy from the bucket', async () => {
     const of = subject();
-    writeFileSync(of.disk, 'a file where a folder should be');
+    writeFileSync(of.disk, 'a file where a directory should be');
     const result = await of.backup();
     expect(result).toMatchObject({
       outcome: 'partial',
@@ -156,7 +156,7 @@ describe('one of two stores does not answer', () => {
         { store: 's3', outcome: 'stored' },
       ],
     });
-    // The spool lay in the state folder.
+    // The spool was in the state directory.
     expect(readdirSync(join(folder, 'state', 'spool'))).toEqual([]);
     rmSync(of.disk);
     expect(await copyMissing(of)).toMatchObject([{ from: 's3', to: 'disk', outcome: 'copied' }]);
@@ -164,22 +164,25 @@ describe('one of two stores does not answer', () => {
     expect((await verify(of)).map(({ outcome }) => outcome)).toEqual(['ok', 'ok']);
   });
 
-  test('all stores are down: the run ends before the stream begins, and leaves nothing', async () => {
+  test('when all stores are down, the run fails before the stream starts and leaves nothing behind', async () => {
     const of = subject();
-    writeFileSync(of.disk, 'a file where a folder should be');
+    writeFileSync(of.disk, 'a file where a directory should be');
     down();
     const before = proxy.requests.length;
     const error = await of.backup().catch((thrown: unknown) => thrown);
     expect(error).toBeInstanceOf(WardenError);
-    expect(error).toMatchObject({ code: 'store-unavailable', message: expect.stringMatching(/no store took the backup: disk: .*; s3: /) });
+    expect(error).toMatchObject({
+      code: 'store-unavailable',
+      message: expect.stringMatching(/no store accepted the backup: disk: .*; s3: /),
+    });
     expect(of.progress.map(({ step }) => step)).not.toContain('stream');
     expect(new Set(proxy.requests.slice(before).map(({ verb }) => verb))).toEqual(new Set(['List']));
-    expect(readFileSync(of.disk, 'utf8')).toBe('a file where a folder should be');
+    expect(readFileSync(of.disk, 'utf8')).toBe('a file where a directory should be');
     expect(existsSync(join(folder, 'state', 'spool'))).toBe(false);
   });
 });
 
-test('a backup that another process takes between the look at the members and the listing is no history that moved back', async () => {
+test('a backup that another process takes between the member probe and the listing is not mistaken for a rollback', async () => {
   const of = subject({ noDisk: true });
   await of.backup();
   const listings = proxy.count('List');
@@ -193,13 +196,13 @@ test('a backup that another process takes between the look at the members and th
 });
 
 describe('retention over several stores', () => {
-  test('fault 67: the last verified backup of each store stays, and what one store has dropped is not copied back to it', async () => {
+  test('the last verified backup of each store is kept, and a backup pruned from a store is not copied back to it', async () => {
     const of = subject({ clusterOptions: { retention: { keepLast: 1 } } });
     const first = await of.backup();
     down();
     const second = await of.backup();
     expect(second.outcome).toBe('partial');
-    // Nobody knows what the silent store holds: a hold may lie there.
+    // The contents of the unreachable store are unknown, and may include a hold.
     expect(await prune(of)).toMatchObject({
       skipped: [{ store: 's3' }],
       lines: [{ id: first.id, outcome: 'would-remove' }, { outcome: 'kept' }],
@@ -214,7 +217,7 @@ describe('retention over several stores', () => {
     ]);
     expect(pruned.lines[2]!.reasons).toContain('the last verified backup');
 
-    // Back and forth until nothing moves: at once.
+    // Alternating copy and prune converges immediately.
     expect((await copyMissing(of)).map(({ id, to, outcome }) => [id, to, outcome])).toEqual([[second.id, 's3', 'copied']]);
     expect((await prune(of)).lines.filter(({ outcome }) => outcome === 'removed')).toMatchObject([{ id: first.id, store: 's3' }]);
     expect(await copyMissing(of)).toEqual([]);
@@ -222,7 +225,7 @@ describe('retention over several stores', () => {
     expect(states(await read(of))).toEqual([[second.id, 'complete']]);
   });
 
-  test('fault 38: what the bucket keeps under lock is reported with its date, again and again without an error, and not copied back to where it was pruned', async () => {
+  test('a backup under object lock is reported with its date on every run without an error, and is not copied back to where it was pruned', async () => {
     bucket = `locked-${buckets}`;
     await gateway.createBucket(bucket, { objectLock: true });
     const of = subject({ clusterOptions: { retention: { keepLast: 1 } } });
@@ -254,15 +257,15 @@ describe('retention over several stores', () => {
   });
 });
 
-describe('an upload that takes long', () => {
-  test('fault 31: SIGTERM in the middle of it aborts the multipart upload and ends with exit code 130; the copy that is whole stays', async () => {
+describe('a slow upload', () => {
+  test('SIGTERM aborts the multipart upload and exits with code 130, and the complete copy is kept', async () => {
     const of = subject({ cluster: large });
     proxy.fail({ verb: 'UploadPart', times: Infinity, action: 'stall' });
     const aborted = proxy.count('Abort');
     const running = startWarden(['backup', '--config', of.configPath, '--json']);
     await until(
       async () => objects(onDisk()).length === 2 && (await unfinished()) === 1,
-      () => `the local copy was not published, or no upload began: ${running.stderr()}`,
+      () => `the local copy was not published, or no upload started: ${running.stderr()}`,
     );
     running.kill('SIGTERM');
     const { code, stderr } = await running.done;
@@ -275,13 +278,13 @@ describe('an upload that takes long', () => {
     expect((await read(of)).backups).toMatchObject([{ state: 'partial' }]);
   });
 
-  test('fault 31: kill -9 in the middle of it leaves an upload that the sweep aborts when it is old, and nothing visible', async () => {
+  test('kill -9 leaves nothing visible, only an upload that the sweep aborts once it is old enough', async () => {
     const of = subject({ cluster: large, noDisk: true, options: { daemon: { sweepAge: '1s' } } });
     proxy.fail({ verb: 'UploadPart', nth: 2, times: Infinity, action: 'stall' });
     const running = startWarden(['backup', '--config', of.configPath]);
     await until(
       async () => (await unfinished()) === 1 && objects(join(folder, 'state', 'spool')).length === 1,
-      () => `no upload began: ${running.stderr()}`,
+      () => `no upload started: ${running.stderr()}`,
     );
     running.kill('SIGKILL');
     await running.done;
@@ -303,7 +306,7 @@ describe('a store without checksums', () => {
     expect(proxy.requests.slice(before).some(({ verb, path }) => verb === 'Get' && path.includes('.db.zst'))).toBe(true);
   });
 
-  test('is not believed when what it gives back is something else', async () => {
+  test('fails the upload when it returns different bytes', async () => {
     const of = subject(none);
     proxy.fail({ verb: 'Get', path: '.db.zst', times: Infinity, action: 'flip-byte' });
     const result = await of.backup();
@@ -317,7 +320,7 @@ describe('a store without checksums', () => {
 });
 
 describe('a copy to a store without checksums', () => {
-  test('is read back as well, and is removed again when it is something else', async () => {
+  test('is also read back, and is removed if the bytes differ', async () => {
     const of = subject({ s3Options: { checksum: 'none' } });
     down();
     const { id } = await of.backup();
@@ -331,12 +334,12 @@ describe('a copy to a store without checksums', () => {
   });
 });
 
-describe('fault 36: what lies in the bucket is not what was written', () => {
+describe('the object in the bucket differs from what was written', () => {
   test.each([
     ['truncated', (path: string) => truncateSync(path, statSync(path).size - 100)],
     ['bit-flipped', flip],
     ['replaced by an older one', (path: string, older: string) => writeFileSync(path, readFileSync(older))],
-  ] as const)('%s: verify ends with 13, list says so, and retention counts on the older one', async (_, spoil) => {
+  ] as const)('%s: verify exits with code 13, list shows the failure, and retention keeps the older backup', async (_, spoil) => {
     const of = subject({ clusterOptions: { retention: { keepLast: 1 } } });
     const first = await of.backup();
     const second = await of.backup();
@@ -358,11 +361,11 @@ describe('fault 36: what lies in the bucket is not what was written', () => {
       outcome: 'kept',
       reasons: expect.arrayContaining(['the last verified backup']),
     });
-    // And it does not come back to where it was pruned, to be pruned again.
+    // The backup is not copied back to the store that pruned it, only to be pruned again.
     expect((await copyMissing(of)).filter(({ to }) => to === 'disk')).toEqual([]);
   });
 
-  test('gone, with its manifest still there: verify ends with 13, copy brings it back, and verified again it counts', async () => {
+  test('missing, with its manifest still present: verify exits with code 13, copy restores the object, and it counts again once verified', async () => {
     const of = subject();
     const { id } = await of.backup();
     rmSync(onS3(dataOf(id)));
@@ -373,7 +376,7 @@ describe('fault 36: what lies in the bucket is not what was written', () => {
     expect(states(await read(of))).toEqual([[id, 'complete']]);
   });
 
-  test('a manifest of another cluster among the others is shown as what it is, counts as no backup, and is never removed', async () => {
+  test('a manifest of a different cluster is reported as such, does not count as a backup, and is never removed', async () => {
     const of = subject({ clusterOptions: { retention: { keepLast: 1 } }, options: { daemon: { sweepAge: '1s' } } });
     const { id } = await of.backup();
     const [name = ''] = objects(onS3()).filter((each) => each.endsWith('.json'));
@@ -389,7 +392,7 @@ describe('fault 36: what lies in the bucket is not what was written', () => {
     expect(objects(onS3())).toContain(name.replace(id, strange));
   });
 
-  test('a damaged source is passed over for another; when all are damaged the copy fails with 13 and leaves nothing', async () => {
+  test('a damaged source is skipped in favor of another; when all are damaged, the copy exits with code 13 and leaves nothing behind', async () => {
     const of = subject();
     const { id } = await of.backup();
     flip(onDisk(dataOf(id)));
@@ -413,7 +416,7 @@ async function unfinished(): Promise<number> {
   return (await gateway.client.send(new ListMultipartUploadsCommand({ Bucket: bucket }))).Uploads?.length ?? 0;
 }
 
-/** One bit in the middle; the length stays. */
+/** Flips one bit in the middle of the file, keeping its length. */
 function flip(path: string): void {
   const bytes = readFileSync(path);
   bytes[bytes.length >> 1]! ^= 1;

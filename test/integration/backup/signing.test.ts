@@ -1,5 +1,5 @@
 // @programs etcd-3.6 openssh
-/** Signed backups as people use them, with real etcd. */
+/** Tests signed backups end to end, with real etcd. */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -85,7 +85,7 @@ async function restored(...words: string[]): Promise<Said> {
   return warden('restore', ...words, '--data-dir', join(folder, `restored-${places}`), '--json');
 }
 
-test('the backup of another cluster with an edited manifest is named, and neither restored nor counted by retention', async () => {
+test('a backup of a different cluster with an edited manifest is reported, and is neither restored nor counted by retention', async () => {
   const good = await backup(oldKey);
   const away = join(folder, 'away');
   const foreign = await backup(oldKey, other, '--cluster', 'test', '--to', away);
@@ -108,13 +108,13 @@ test('the backup of another cluster with an edited manifest is named, and neithe
   const kept = await warden('prune', '--keep-last', '1', '--json', ...trustOurs);
   expect(kept.json<{ lines: { id: string; outcome: string }[] }>()).toMatchObject({ lines: [{ id: good, outcome: 'kept' }] });
 
-  // The only way is to name it.
+  // An unsigned backup can be restored only by its ID.
   expect((await restored('--latest', '--accept-unsigned', ...trustOurs)).code).toBe(2);
   expect((await restored(foreign, '--accept-unsigned', ...trustOurs)).json()).toMatchObject({ source: { name: foreign } });
   for (const name of readdirSync(join(store, 'prod')).filter((each) => each.startsWith(foreign))) rmSync(join(store, 'prod', name));
 });
 
-test('older backups count after `sign`, and keys change without a gap', async () => {
+test('older backups count after `sign`, and keys are rotated without a gap', async () => {
   const old = await backup(undefined);
   expect((await restored(old, ...trustOurs)).code).toBe(14);
   expect((await warden('sign', '--dry-run', ...trustOurs, '--signing-key-file', oldKey)).text).toContain(old);
@@ -185,7 +185,7 @@ test('unsigned changes are not added to a signed backup', async () => {
   expect(said.code, said.text).toBe(0);
 });
 
-test('a daemon gives the key to its jobs: they sign backups and recorded changes', async () => {
+test('a daemon passes the key to its jobs, which sign backups and the change log', async () => {
   const path = join(folder, 'daemon');
   mkdirSync(path);
   const off = { schedule: 'off' };
@@ -209,13 +209,13 @@ test('a daemon gives the key to its jobs: they sign backups and recorded changes
   const { signal } = new AbortController();
   let value = 0;
   let segment: Segment | undefined;
-  // The recorder asks for the first backup itself, and then adds the changes after it.
+  // The recorder requests the first backup itself, and then records the changes after it.
   await until(
     async () => {
       await cluster.etcdctl(['put', 'value', String((value += 1))]);
       return ([segment] = await listSegments(local, 'main', { signal })).length > 0;
     },
-    () => `no changes are stored:\n${daemon.output()}`,
+    () => `no change log segment was stored:\n${daemon.output()}`,
   );
   expect(await signedDigest(local, segment!, new Set([ours.publicKey]), { signal })).toBeDefined();
   const [manifest = ''] = readdirSync(join(path, 'main')).filter((name) => name.endsWith('.json'));
@@ -223,7 +223,7 @@ test('a daemon gives the key to its jobs: they sign backups and recorded changes
   expect(daemon.output()).not.toContain('b3BlbnNzaC1rZXk');
 });
 
-test('docs/formats.md shows how to check a signature by hand', async () => {
+test('docs/formats.md shows how to verify a signature manually', async () => {
   const page = readFileSync(join(import.meta.dirname, '../../../docs/formats.md'), 'utf8');
   const script = /```sh verify-by-hand\n(.*?)```/s.exec(page)![1]!;
   const manifest = pathOf(await backup(oldKey, cluster, '--label', 'größer'));

@@ -1,5 +1,5 @@
 // @programs etcd-3.6 versitygw
-/** Stores that keep a backup waiting. The tests wait together, each with a bucket, a proxy and a folder of its own. */
+/** Tests stores that keep a backup waiting. The tests run concurrently, each with its own bucket, proxy and directory. */
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
@@ -21,7 +21,7 @@ import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 
 const EVERY: readonly S3Verb[] = ['List', 'PutObject', 'Create', 'UploadPart', 'Complete', 'Get', 'Head', 'Delete', 'Abort', 'ListUploads'];
 
-/** Small: one PUT. Large: several parts, of values that do not compress. */
+/** A backup of `small` needs one PUT. A backup of `large`, whose values are incompressible, needs a multipart upload. */
 let small: Cluster;
 let large: Cluster;
 let gateway: Gateway;
@@ -40,7 +40,7 @@ afterAll(async () => {
 interface Subject extends Product {
   readonly bucket: string;
   readonly proxy: S3FaultProxy;
-  /** From now on every request meets this. */
+  /** Applies this fault to all subsequent requests. */
   allMeet(action: FaultAction): void;
   catalog(): Promise<Catalog>;
 }
@@ -80,7 +80,7 @@ async function subject(
   };
 }
 
-/** The configuration without its listener, which the daemon gets from the tests. */
+/** Returns the configuration without the listener, which the test support sets for the daemon. */
 function forDaemon(of: Product): Exclude<WardenConfig, string> {
   const { clusters, stores, stateDir } = parse(readFileSync(of.configPath, 'utf8')) as Record<string, unknown>;
   return { clusters, stores, stateDir };
@@ -88,15 +88,15 @@ function forDaemon(of: Product): Exclude<WardenConfig, string> {
 
 const states = ({ backups }: Catalog): [string, string][] => backups.map(({ id, state }) => [id, state]);
 
-describe.concurrent('while a store keeps others waiting', () => {
-  test('a folder that comes back gets the backup while the bucket hangs', async (context) => {
+describe.concurrent('while a store is slow', () => {
+  test('a directory that becomes usable again gets the backup while the bucket hangs', async (context) => {
     const of = await subject(context, { s3Options: { retries: 8, requestTimeout: '1m' } });
-    writeFileSync(of.disk, 'a file where a folder should be');
+    writeFileSync(of.disk, 'a file where a directory should be');
     of.proxy.fail({ verb: 'PutObject', path: '.db.zst', times: Infinity, action: 'stall' });
     const running = of.backup({ leaveBy: new Date().toISOString() });
     await until(
       () => of.proxy.requests.some(({ verb, path }) => verb === 'PutObject' && path.includes('.db.zst')),
-      () => 'no upload began',
+      () => 'no upload started',
     );
     rmSync(of.disk);
     expect(await running).toMatchObject({
@@ -111,7 +111,7 @@ describe.concurrent('while a store keeps others waiting', () => {
     expect((lines as { store: string }[]).filter(({ store }) => store === 'disk')).toMatchObject([{ outcome: 'ok' }]);
   });
 
-  test('the daemon completes its copies by itself once the store is back, and takes no second backup for a slot', async (context) => {
+  test('the daemon completes its copies automatically once the store is back, and takes no second backup for a slot', async (context) => {
     const of = await subject(context, { clusterOptions: { backup: { schedule: '*/4 * * * * *', retryDelay: '100ms' } } });
     of.allMeet({ status: 503, code: 'ServiceUnavailable' });
     await using daemon = await startDaemon(forDaemon(of));
@@ -132,14 +132,14 @@ describe.concurrent('while a store keeps others waiting', () => {
     );
     await daemon.stop();
     const { backups } = await of.catalog();
-    // The end of the daemon may have cut the copy of the newest one.
+    // The daemon shutdown may have interrupted the copy of the newest backup.
     expect(backups.slice(0, -1).map(({ state }) => state)).toEqual(backups.slice(1).map(() => 'complete'));
-    // At most one backup for each four seconds.
+    // There is at most one backup per four-second slot.
     const slots = backups.map(({ timeMs }) => Math.floor(timeMs / 4000));
     expect(slots).toEqual([...new Set(slots)]);
   });
 
-  test('fault 30: a store that takes a byte now and then does not slow the stream; the other copy is published, and the rest is given up cleanly', async (context) => {
+  test('a store that accepts only a trickle does not slow the stream; the other copy is published, and the upload is aborted cleanly', async (context) => {
     const of = await subject(context, { cluster: large, clusterOptions: { backup: { timeout: '40s' } } });
     of.proxy.fail({ verb: 'UploadPart', times: Infinity, action: { drip: 1000 } });
     const result = await of.backup();
@@ -152,7 +152,7 @@ describe.concurrent('while a store keeps others waiting', () => {
     });
     const catalog = await of.catalog();
     expect(states(catalog)).toEqual([[result.id, 'partial']]);
-    // 19 MB at that rate would be five hours.
+    // At that rate, 19 MB would take five hours.
     expect(catalog.backups[0]!.manifest.timings.streamMs).toBeLessThan(38_000);
     const { Uploads: unfinished } = await gateway.client.send(new ListMultipartUploadsCommand({ Bucket: of.bucket }));
     expect(unfinished ?? []).toEqual([]);
@@ -164,8 +164,8 @@ describe.concurrent('while a store keeps others waiting', () => {
     expect(states(await of.catalog())).toEqual([[result.id, 'complete']]);
   });
 
-  test('a silent bucket holds up neither the other copy of a single backup nor a listing; when it answers, the backup is complete', async (context) => {
-    // It takes more than 90 s until such a bucket is given up; with the defaults, more than nine minutes.
+  test('an unresponsive bucket delays neither the other copy of a one-shot backup nor a listing; once it responds, the backup completes', async (context) => {
+    // Such a bucket is abandoned only after more than 90 s, or more than nine minutes with the defaults.
     const of = await subject(context, { s3Options: { retries: 8, requestTimeout: '10s' } });
     of.allMeet('stall');
     const running = startWarden(['backup', '--config', of.configPath, '--json'], { timeoutMs: 280_000 });
@@ -183,15 +183,15 @@ describe.concurrent('while a store keeps others waiting', () => {
     expect((await of.catalog()).backups).toMatchObject([{ state: 'complete' }]);
   });
 
-  test('a store that answers after its time limit makes no backup late on the others, and is caught up once it is quick again', async (context) => {
+  test('a store that responds after its timeout delays no backup to the other stores, and catches up once it is fast again', async (context) => {
     const main = { endpoints: small.endpoints, backup: { schedule: '*/10 * * * * *' }, retention: { keepLast: 100 } };
     const of = await subject(context, {
-      // As 70 s for each answer are to the default of a minute.
+      // This is a scaled-down version of 70 s per response with the default timeout of one minute.
       s3Options: { requestTimeout: '6s' },
-      // A second cluster with the same stores: its backups wait for their turn behind those of the first.
+      // A second cluster uses the same stores, so its backups queue behind those of the first cluster.
       options: { clusters: { main, other: { ...main, keyPrefix: '/other/' } } },
     });
-    // A cluster without a history waits 30 s for the one that a slow store may have, as that of the test above does.
+    // A cluster without a history waits 30 s for the history that a slow store may have, as in the previous test.
     for (const cluster of ['main', 'other']) expect(await of.backup({ cluster })).toMatchObject({ outcome: 'complete' });
     of.allMeet({ delayMs: 7000 });
 
@@ -218,7 +218,7 @@ describe.concurrent('while a store keeps others waiting', () => {
     of.proxy.clear();
     await until(
       async () => (await daemon.metric('etcd_warden_backup_copies_missing', { cluster: 'main', store: 's3' })) === 0,
-      () => `the slow store was not caught up:\n${daemon.output()}`,
+      () => `the slow store did not catch up:\n${daemon.output()}`,
       { timeoutMs: 240_000, everyMs: 200 },
     );
   });

@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** One address among the endpoints, the first, leads to a cluster of its own: what is agreed there would keep nobody off. */
+/** In these tests, the first endpoint leads to a separate cluster. A lock acquired there would exclude no other process. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
@@ -13,13 +13,13 @@ import { startTcpProxy } from '../../support/tcp-proxy.ts';
 import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 
 const KEYS = '/etcd-warden';
-/** Seconds: renewals have room for a moment when the machine stands still. */
+/** The lease TTL in seconds. It is long enough for renewals to survive a brief stall of the host. */
 const TTL = 5;
 
 let cluster: Cluster;
 let stray: Cluster;
 let folder: string;
-/** The stray first. */
+/** All endpoints, starting with the stray endpoint. */
 let strayFirst: string[];
 
 beforeAll(async () => {
@@ -39,7 +39,7 @@ beforeEach(() => {
   return () => removeFolder(own);
 });
 
-/** Nothing of ours was ever written there: not a key, and not one that is gone again. */
+/** Asserts that etcd-warden never wrote to the stray cluster, not even a key that has since been deleted. */
 async function expectUntouched(): Promise<void> {
   expect((await stray.members[0]!.status()).revision).toBe(1n);
   expect(await stray.etcdctl(['lease', 'list'])).toContain('found 0 leases');
@@ -50,7 +50,7 @@ function lockOf(result: LockResult): Lock {
   return result.lock;
 }
 
-test('a backup takes its lock where the members are, so that whoever names them in another order is kept out', async () => {
+test('a backup acquires its lock in the real cluster, so it excludes a process that lists the endpoints in a different order', async () => {
   const subject = product({ folder, cluster: { endpoints: strayFirst } });
   const other = openCoordination(cluster.access({ endpoints: [...cluster.endpoints].toReversed() }), { keyPrefix: KEYS });
   const lock = lockOf(await other.lock('somebody else'));
@@ -63,7 +63,7 @@ test('a backup takes its lock where the members are, so that whoever names them 
   await expectUntouched();
 });
 
-test('maintenance takes its lock and leaves its record where the members are', async () => {
+test('maintenance acquires its lock and writes its record in the real cluster', async () => {
   const subject = maintained({ folder, cluster: { endpoints: strayFirst } });
   const other = openCoordination(cluster.access(), { keyPrefix: KEYS });
   const lock = lockOf(await other.lock('somebody else'));
@@ -80,7 +80,7 @@ test('maintenance takes its lock and leaves its record where the members are', a
   await expectUntouched();
 });
 
-test('of two daemons that name the endpoints in different orders exactly one leads, and the other follows', async () => {
+test('of two daemons that list the endpoints in different orders, exactly one is active and the other stands by', async () => {
   const orders = [strayFirst, strayFirst.toReversed()];
   const daemons = await Promise.all(
     orders.map((endpoints, index) =>
@@ -98,7 +98,7 @@ test('of two daemons that name the endpoints in different orders exactly one lea
   try {
     await until(
       async () => (await leading()).length === 1 && daemons.some((daemon) => daemon.output().includes('standby: another daemon')),
-      () => `no election:\n${daemons.map((daemon) => daemon.output()).join('\n')}`,
+      () => `no daemon became active:\n${daemons.map((daemon) => daemon.output()).join('\n')}`,
     );
     const [leader] = await leading();
     await leader!.stop();
@@ -107,14 +107,14 @@ test('of two daemons that name the endpoints in different orders exactly one lea
       async () => (await left[0]!.metric('etcd_warden_leader', { cluster: 'main' })) === 1,
       () => left[0]!.output(),
     );
-    for (const daemon of daemons) expect(daemon.output()).toContain('ignoring an endpoint, because it belongs to another cluster');
+    for (const daemon of daemons) expect(daemon.output()).toContain('ignoring an endpoint that belongs to a different cluster');
   } finally {
     await Promise.all(daemons.map((daemon) => daemon.stop()));
   }
   await expectUntouched();
 });
 
-test('when the first address is given to a stray, lock and leadership are kept through the others; when all are, they are lost', async () => {
+test('lock and leadership survive when the first address moves to a stray cluster, and are lost when all addresses do', async () => {
   await using first = await startTcpProxy(cluster.endpoints[0]!);
   await using second = await startTcpProxy(cluster.endpoints[1]!);
   const endpoints = [first.endpoint, second.endpoint];
@@ -130,9 +130,9 @@ test('when the first address is given to a stray, lock and leadership are kept t
     const campaign = coordination.campaign('a test');
     const roles: string[] = [];
     campaign.onChange(({ role }) => roles.push(role));
-    await until(() => campaign.leadership.role === 'leader', 'nobody leads');
+    await until(() => campaign.leadership.role === 'leader', 'no leader was elected');
     first.switchTo(stray.endpoints[0]!);
-    // Without a renewal, the lease would have ended.
+    // Without a renewal, the lease would have expired by the end of this delay.
     await delay((TTL + 2) * 1_000);
     expect(lock.held).toBe(true);
     expect({ lost, roles }).toEqual({ lost: [], roles: ['leader'] });
@@ -140,11 +140,11 @@ test('when the first address is given to a stray, lock and leadership are kept t
     await expectUntouched();
 
     second.switchTo(stray.endpoints[0]!);
-    await until(() => lost.length > 0, 'the loss was not told');
+    await until(() => lost.length > 0, 'the loss was not reported');
     expect(lost).toEqual([undefined]);
     expect(lock.held).toBe(false);
     await expect(lock.heldByOther()).rejects.toMatchObject({ code: 'cluster-ids-disagree' });
-    // Whoever leads goes where most endpoints are, as after a restore; a lock never does.
+    // Leader election follows the majority of the endpoints, as after a restore. A lock never does.
     await until(
       () => roles.length >= 3,
       () => `roles: ${roles.join(', ')}`,

@@ -1,5 +1,8 @@
 // @programs age etcd etcd-3.6 versitygw zstd
-/** Stored backups read again: on every minor, out of S3, encrypted, damaged in the store, and by the daemon on its schedule. */
+/**
+ * Tests the verification of stored backups: on every minor version, from S3, encrypted, damaged in the store, and on
+ * the daemon's schedule.
+ */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
@@ -36,7 +39,7 @@ const dataObject = (disk: string): string =>
     readdirSync(join(disk, 'main')).find((name) => /\.db\.zst(\.age)?$/.test(name))!,
   );
 
-/** Puts, deletes, a compaction, and more of both. */
+/** Writes puts and deletes, compacts, and then writes again. */
 async function live(cluster: Cluster): Promise<void> {
   await cluster.fill({ keys: 50, valueBytes: 3_000, seed: 6 });
   const { header } = JSON.parse(await cluster.etcdctl(['put', 'again', '1', '-w', 'json'])) as { header: { revision: number } };
@@ -45,7 +48,7 @@ async function live(cluster: Cluster): Promise<void> {
   await cluster.etcdctl(['put', 'again', '2']);
 }
 
-test.each(minorsUnderTest())('a backup of etcd %s is proved again without asking a member', async (minor) => {
+test.each(minorsUnderTest())('a backup of etcd %s is proved again without querying a member', async (minor) => {
   const cluster = await startCluster({ minor, members: 1 });
   let of: Product;
   let keyCount: number;
@@ -55,7 +58,7 @@ test.each(minorsUnderTest())('a backup of etcd %s is proved again without asking
       count: number;
     };
     keyCount = counted.count;
-    // Without the lock's own key.
+    // Disable coordination, so that the lock key is not counted.
     of = product({ folder, cluster, clusterOptions: { coordinate: false } });
     const { id, revision } = await of.backup();
     expect(readManifest(of.disk, { id, revision }).proof).toMatchObject({ members: ['m1'] });
@@ -77,7 +80,7 @@ describe('with one cluster', () => {
     await gateway[Symbol.asyncDispose]();
   });
 
-  test('encrypted, on a disk and in S3: proved with the identity, as it lies there without', async () => {
+  test('an encrypted backup on disk and in S3 is proved with the identity, and only its stored bytes are checked without it', async () => {
     const keys = await run(program('age-keygen'), []);
     const identityFile = join(folder, 'identity');
     writeFileSync(identityFile, keys, { mode: 0o600 });
@@ -96,7 +99,7 @@ describe('with one cluster', () => {
       expect(line).toMatchObject({ level: 'stored', outcome: 'ok', reason: expect.stringContaining('no identity') });
   });
 
-  test('fault 36: a bit that flips anywhere in the object is found at every level', async () => {
+  test('a flipped bit anywhere in the object is detected at every level', async () => {
     const of = product({ folder, cluster });
     await of.backup();
     const path = dataObject(of.disk);
@@ -115,7 +118,7 @@ describe('with one cluster', () => {
     expect(await verify(of)).toMatchObject([{ level: 'proved', outcome: 'ok' }]);
   });
 
-  test('the daemon reads the newest backup again on its schedule, tells when in its metrics, and is not ready when it is not sound', async () => {
+  test('the daemon re-verifies the newest backup on schedule, reports the time in its metrics, and is not ready when the backup is damaged', async () => {
     await using daemon = await startDaemon({
       clusters: {
         main: { endpoints: cluster.endpoints, backup: { schedule: '0 0 1 1 *', stores: ['disk'] }, verify: { schedule: '* * * * * *' } },
@@ -128,7 +131,7 @@ describe('with one cluster', () => {
       async () =>
         ((await count('ok')) ?? 0) >= 2 &&
         (await daemon.metric('etcd_warden_verify_last_success_timestamp_seconds', { level: 'proved' })) !== undefined,
-      () => `no second look:\n${daemon.output()}`,
+      () => `no second verification:\n${daemon.output()}`,
     );
     expect(await daemon.metric('etcd_warden_verify_failed')).toBe(0);
     expect((await daemon.get('/readyz')).status).toBe(200);
@@ -138,7 +141,7 @@ describe('with one cluster', () => {
     writeFileSync(path, bytes);
     await until(
       async () => (await daemon.metric('etcd_warden_verify_failed')) === 1,
-      () => `the damage was not seen:\n${daemon.output()}`,
+      () => `the damage was not detected:\n${daemon.output()}`,
     );
     const ready = await daemon.get('/readyz');
     expect(ready.status).toBe(503);

@@ -1,5 +1,5 @@
 // @programs bbolt etcd
-/** What `bbolt check` says of a file, and what our check says of it. */
+/** Compares the result of `bbolt check` on a file with the result of our own check. */
 import { execFile } from 'node:child_process';
 import { copyFileSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,8 +24,9 @@ interface Verdict {
 }
 
 /**
- * Anything but OK is a fault found: bbolt panics over some, in a goroutine whose channel the panic closes, and now and then its main ends with OK before the panic
- * ends the process (cmd/bbolt, 1.4.3). So of damage it is asked again before it is believed.
+ * Any result other than OK counts as damage. On some damage, bbolt panics in a goroutine whose channel the panic
+ * closes, and occasionally its main function prints OK before the panic terminates the process (cmd/bbolt, 1.4.3). So
+ * for a damaged file, an OK is retried before it is trusted.
  */
 async function bboltOnDamage(path: string): Promise<Verdict> {
   let verdict = await bboltCheck(path);
@@ -57,14 +58,14 @@ function written(name: string, bytes: Buffer): string {
 }
 
 describe('damage of every kind', () => {
-  test('the file it is planted in is sound for both', async () => {
+  test('the undamaged base file passes both checks', async () => {
     const path = written('sound.db', fileToDamage().bytes);
     expect(await bboltCheck(path)).toMatchObject({ sound: true });
     expect(await ourCheck(path)).toEqual([]);
   });
 
   test.each(PLANTED.filter((each) => each.bbolt !== undefined).map((each) => [each.what, each] as const))(
-    'fault 9: %s: what bbolt finds is found',
+    '%s: damage that bbolt detects is detected',
     async (_, { plant, bbolt }) => {
       const file = fileToDamage();
       plant(file);
@@ -76,17 +77,17 @@ describe('damage of every kind', () => {
   );
 });
 
-describe('files of our builder are files for bbolt', () => {
+describe('bbolt accepts files from our builder', () => {
   const numbered = Array.from({ length: 500 }, (_, i): [string, string] => [
     `key-${String(i).padStart(4, '0')}`,
     'x'.repeat((i * 37) % 900),
   ]);
 
   test.each<[string, BoltFileOptions]>([
-    ['pages of 1 KiB, deep trees, no list of free pages', { fanout: 3, gap: () => 1 }],
-    ['pages of 4 KiB, a stored list of free pages', { pageSize: 4096, freelist: 'stored', gap: () => 2 }],
-    ['pages of 16 KiB, a stored list in its large form', { pageSize: 16_384, freelist: 'large', gap: () => 1 }],
-    ['pages of 64 KiB, no inline buckets', { pageSize: 65_536, fanout: 100, inlineBytes: 0 }],
+    ['1 KiB pages, deep trees, no freelist', { fanout: 3, gap: () => 1 }],
+    ['4 KiB pages, a stored freelist', { pageSize: 4096, freelist: 'stored', gap: () => 2 }],
+    ['16 KiB pages, a stored freelist in its large form', { pageSize: 16_384, freelist: 'large', gap: () => 1 }],
+    ['64 KiB pages, no inline buckets', { pageSize: 65_536, fanout: 100, inlineBytes: 0 }],
   ])('%s', async (name, options) => {
     const buckets = {
       alarm: [],
@@ -101,7 +102,7 @@ describe('files of our builder are files for bbolt', () => {
     );
   });
 
-  test('a list of 70 000 free pages, which needs the large form', async () => {
+  test('a freelist of 70,000 pages, which needs the large form', async () => {
     let turn = 0;
     const file = boltFile({ key: numbered }, { freelist: 'large', gap: () => (turn++ === 5 ? 70_000 : 0) });
     const path = written('free.db', file.bytes);
@@ -117,9 +118,9 @@ describe('files of our builder are files for bbolt', () => {
   });
 });
 
-describe('files of bbolt itself', () => {
+describe('files written by bbolt', () => {
   test.each(['seq', 'rnd', 'seq-nest', 'rnd-nest'])(
-    'written %s, with a stored list of free pages, which then is given up and built anew',
+    'in mode %s, with a stored freelist that is then abandoned and rebuilt',
     async (mode) => {
       const path = join(folder, `${mode}.db`);
       const size = ['-count', '6000', '-batch-size', '500', '-value-size', '150', '-key-size', '16'];
@@ -147,7 +148,7 @@ describe('files of bbolt itself', () => {
 });
 
 describe.each(minorsUnderTest())('snapshots of etcd %s', (minor) => {
-  test('are sound for both, before and after compaction, and their nested reading agrees with bbolt', async () => {
+  test('pass both checks before and after compaction, and their buckets and keys match what bbolt lists', async () => {
     await using cluster = await startCluster({ minor });
     const path = join(folder, `${minor}.db`);
     for (const round of [1, 2]) {

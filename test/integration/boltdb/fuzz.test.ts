@@ -1,5 +1,8 @@
 // @programs bbolt etcd-3.6
-/** Longer than the unit test of the same, and over files that bbolt and etcd wrote. `ETCD_WARDEN_FUZZ_SEED` and `ETCD_WARDEN_FUZZ_SECONDS` go further. */
+/**
+ * Runs longer than the corresponding unit test, on files that bbolt and etcd wrote. Set `ETCD_WARDEN_FUZZ_SEED` and
+ * `ETCD_WARDEN_FUZZ_SECONDS` to explore further.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
@@ -19,14 +22,14 @@ afterAll(() => removeFolder(folder));
 const SEED = Number(process.env['ETCD_WARDEN_FUZZ_SEED'] ?? 1);
 const SECONDS = Number(process.env['ETCD_WARDEN_FUZZ_SECONDS'] ?? 9);
 
-/** The database alone: what lies behind it can be changed without a trace. */
+/** Returns only the database, because changes to the bytes after it cannot be detected. */
 async function trimmed(path: string): Promise<{ bytes: Buffer; pageSize: number }> {
   const all = readFileSync(path);
   const { length, meta } = await openBolt(inMemory(all));
   return { bytes: Buffer.from(all.subarray(0, length)), pageSize: meta.pageSize };
 }
 
-test(`fault 9: whatever is flipped, cut and spliced (seed ${SEED}), no file crashes the check, keeps it for ever or loses entries unseen`, async () => {
+test(`no flipped, truncated or spliced file (seed ${SEED}) crashes the check, hangs it or loses entries undetected`, async () => {
   const bench = join(folder, 'bench.db');
   const sizes = ['-count', '1200', '-batch-size', '200', '-value-size', '100', '-key-size', '16'];
   await run(program('bbolt'), ['bench', '-work', '-no-sync', '-profile-mode', 'w', '-write-mode', 'rnd-nest', '-path', bench, ...sizes]);

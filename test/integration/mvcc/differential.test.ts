@@ -1,5 +1,5 @@
 // @programs etcd etcd-3.6
-/** What src/mvcc reads from a file, against what the servers and the tools of etcd say of the same data, on every minor version. */
+/** Compares what src/mvcc reads from a file with what etcd's servers and tools report for the same data, on every minor version. */
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -30,10 +30,10 @@ const folder = temporaryFolder('mvcc');
 afterAll(() => removeFolder(folder));
 
 const MIB_AND_A_HALF = 1.5 * 2 ** 20;
-/** Not UTF-8, next to each other and inside each other. */
+/** These keys include invalid UTF-8, adjacent keys and keys that are prefixes of others. */
 const KEYS = ['a', 'a\0', 'aa', 'b/1', 'b/2', 'b/3', '\xff', '\xff\xfe', '\0', 'dir/x', 'dir/y', 'dir/z', 'zz'];
 
-/** One snapshot as a file, opened. */
+/** An open snapshot file. */
 interface Taken {
   readonly path: string;
   readonly db: Bolt;
@@ -47,7 +47,7 @@ interface ServerHash {
   readonly compactRevision: bigint;
 }
 
-/** The few calls that write a history, in etcd's own messages. */
+/** Provides the few calls that write a history, using etcd's own protobuf messages. */
 function writer(cluster: Cluster, random: Random) {
   const call = (method: string, request: Buffer): Promise<Message> =>
     cluster.members[0]!.rpc.call(`etcdserverpb.${method}`, request, { timeoutMs: 20_000 });
@@ -58,7 +58,7 @@ function writer(cluster: Cluster, random: Random) {
   async function put(name: Buffer | string, value: Buffer, lease = 0n): Promise<bigint> {
     return revisionOf(await call('KV/Put', putRequest(Buffer.from(name as Buffer), value, lease)));
   }
-  /** A transaction over several keys, puts and deletes mixed; each key once. */
+  /** Runs a transaction that mixes puts and deletes over several distinct keys. */
   async function transaction(): Promise<void> {
     const names = [...new Set(Array.from({ length: 4 }, () => KEYS[random.below(KEYS.length)]!))].map((name) =>
       Buffer.from(name, 'latin1'),
@@ -71,7 +71,7 @@ function writer(cluster: Cluster, random: Random) {
   async function grant(id: bigint, seconds: number): Promise<void> {
     await call('Lease/LeaseGrant', encode([1, seconds], [2, id]));
   }
-  /** Puts, deletes of one and of several keys, transactions. */
+  /** Runs a random mix of puts, single-key deletes, range deletes and transactions. */
   async function mixed(steps: number): Promise<void> {
     for (let i = 0; i < steps; i += 1) {
       const kind = random.below(10);
@@ -91,7 +91,7 @@ function writer(cluster: Cluster, random: Random) {
     remove: async (name: string): Promise<bigint> => revisionOf(await call('KV/DeleteRange', encode([1, name]))),
     compact: (revision: bigint, physical: boolean): Promise<Message> => call('KV/Compact', encode([1, revision], [2, physical])),
     revision: async (): Promise<bigint> => (await cluster.members[0]!.status()).revision,
-    /** Undefined when the server refuses the revision: the oldest releases do so at the compact revision itself. */
+    /** Returns undefined if the server rejects the revision, as the oldest releases do at the compact revision itself. */
     async hash(revision: bigint): Promise<ServerHash | undefined> {
       const reply = await call('Maintenance/HashKV', encode([1, revision])).catch((error: Error) => {
         if (!error.message.includes('compacted')) throw error;
@@ -99,7 +99,7 @@ function writer(cluster: Cluster, random: Random) {
       });
       return reply === undefined ? undefined : { hash: Number(integer(reply, 2)), compactRevision: BigInt.asIntN(64, integer(reply, 3)) };
     },
-    /** Every key with its record at a revision. */
+    /** Returns the record of every key at a revision. */
     async range(revision: bigint): Promise<Message[]> {
       return messages(await call('KV/Range', encode([1, Buffer.alloc(1)], [2, Buffer.alloc(1)], [4, revision])), 2);
     },
@@ -114,13 +114,13 @@ function describeRecord(record: Message): string {
   ].join(' ');
 }
 
-/** Through scratch for some of the questions, so that both ways are held against the server. */
+/** Spills to scratch files for some revisions, so that both code paths are compared with the server. */
 async function fileHash({ source, head }: Taken, revision: bigint, compactRevision: bigint): Promise<number> {
   const spill = revision % 4n === 0n ? { scratch: createScratch(folder, { encrypted: revision % 8n === 0n }), limitBytes: 0 } : {};
   return hashKv(source, { revision, compactRevision, compactionFinished: head.compactionFinished, seed: Number(revision), ...spill });
 }
 
-/** The examination in file order, given the file in pieces as a store hands them out. */
+/** Runs the integrity scan in file order, feeding it the file in chunks as a store does. */
 async function examine(path: string): Promise<Examined> {
   const examination = await createExamination({ scratch: createScratch(folder, { encrypted: false }), heldBytes: 0 });
   const file = await openFile(path);
@@ -128,7 +128,7 @@ async function examine(path: string): Promise<Examined> {
     const { signal } = new AbortController();
     for (let at = 0; at < file.size; at += 300_000) examination.write(await file.read(at, Math.min(300_000, file.size - at)));
     const { hashKv: hash, ...found } = await examination.finish(file, signal);
-    // What it needs is there only as long as the examination is open.
+    // The hash function works only while the scan is open, so compute all hashes now.
     const hashes = new Map<bigint, number>();
     for (let c = found.head.compactRevision || -1n; c <= found.head.revision; c += 1n) hashes.set(c, await hash(c, signal));
     return { ...found, hashKv: (compactRevision) => Promise.resolve(hashes.get(compactRevision)!) };
@@ -138,7 +138,7 @@ async function examine(path: string): Promise<Examined> {
   }
 }
 
-/** CRC32C over the name of each bucket and its entries: what `snapshot status` shows, and the number of records of all buckets. */
+/** Computes what `snapshot status` shows: the CRC32C of each bucket's name and entries, and the number of records in all buckets. */
 async function statusOf(db: Bolt): Promise<{ hash: number; entries: number }> {
   const sum = createRunningSum();
   let entries = 0;
@@ -165,7 +165,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
 
   beforeAll(async () => {
     const name = minor < '3.6' ? 'experimental-compaction-batch-limit' : 'compaction-batch-limit';
-    // A few records a batch and a pause of 10 ms behind each: long enough for a snapshot in the midst of it.
+    // With a few records per batch and a 10 ms pause after each, a compaction lasts long enough to take a snapshot during it.
     cluster = await startCluster({ minor, flags: [`--${name}=6`, '--max-request-bytes=2097152'] });
     etcd = writer(cluster, seeded(Number(minor.slice(2))));
     empty = await take();
@@ -199,12 +199,15 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     return { path, db, head, source, examined };
   }
 
-  /** The hash of file and server at each revision that both hold. @returns how many were compared */
+  /**
+   * Compares the hashes of the file and the server at each revision that both have.
+   * @returns the number of revisions compared
+   */
   async function compareHashes(taken: Taken, revisions: readonly bigint[]): Promise<number> {
     let compared = 0;
     for (const revision of revisions) {
       const server = await etcd.hash(revision);
-      // After a compaction at N a server may answer for N with what it had computed before it.
+      // After a compaction at N, a server may return the hash for N that it computed before the compaction.
       if (server === undefined || server.compactRevision < (taken.head.compactRevision || -1n)) continue;
       const { compactRevision } = server;
       expect(await fileHash(taken, revision, compactRevision), `${taken.path}: R=${revision} C=${compactRevision}`).toBe(server.hash);
@@ -238,7 +241,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     return [...all, to - 1n, to];
   }
 
-  test('HashKV, states and continuity at many revisions of a mixed history that was never compacted', async () => {
+  test('HashKV, states and continuity match at many revisions of a mixed history that was never compacted', async () => {
     const { revision } = before.head;
     expect(revision).toBe(await etcd.revision());
     expect(before.head.compactRevision).toBe(0n);
@@ -262,7 +265,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     });
     if (minor < '3.6') return;
     for (const asked of [revision, revision - 7n]) {
-      // It opens its file for writing, so it gets a copy.
+      // etcdutl opens the file for writing, so it gets a copy.
       const copy = join(folder, `${minor}-hashkv.db`);
       copyFileSync(before.path, copy);
       const answer = JSON.parse(await run(tool, ['hashkv', copy, '--rev', String(asked), '-w', 'json'])) as Record<string, number>;
@@ -271,7 +274,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     }
   });
 
-  test('leases with ids of 63 bits, a revoked one, and the members, as the server has them', async () => {
+  test('leases with 63-bit IDs, a revoked lease and the members match the server', async () => {
     const [kept, revoked] = [2n ** 62n + 12_345n, 2n ** 53n + 1n];
     await etcd.grant(kept, 5000);
     await etcd.grant(revoked, 6000);
@@ -291,7 +294,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     expect(await checkContinuity(taken.source, 0n)).toBeGreaterThan(140);
   });
 
-  test('a compaction exactly on a tombstone, and the older snapshot against the server that has compacted since', async () => {
+  test('hashes match after a compaction exactly at a tombstone, also for a snapshot taken before the compaction', async () => {
     await etcd.put('victim', Buffer.from('x'));
     const tombstone = await etcd.remove('victim');
     await etcd.mixed(60);
@@ -305,17 +308,17 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     await compareStates(compacted, [tombstone, tombstone + 3n, revision]);
     expect(await checkContinuity(compacted.source, tombstone)).toBeGreaterThan(50);
     await expect(countKeys(compacted.source, compacted.head, tombstone - 1n)).rejects.toMatchObject({ code: 'revision-compacted' });
-    // Once more, by part of the way, and with changes since: the older file has records above what its own server has compacted.
+    // Compact again, partway and after more writes, so that the older file has records above its own compact revision.
     const middle = tombstone + (revision - tombstone) / 2n;
     await etcd.mixed(10);
     await etcd.compact(middle, true);
     for (const taken of [older, compacted]) expect(await compareHashes(taken, some(middle, revision, 3n))).toBeGreaterThan(4);
   });
 
-  test('a snapshot from the midst of a compaction', async () => {
+  test('a snapshot taken during a compaction matches the server', async () => {
     let midst: Taken;
     let revision: bigint;
-    // On a busy machine it may be over before the snapshot begins.
+    // On a busy host, the compaction may finish before the snapshot starts.
     do {
       await etcd.mixed(250);
       revision = await etcd.revision();
@@ -328,7 +331,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     await checkContinuity(midst.source, revision - 20n);
   });
 
-  test('a store in which no key lives', async () => {
+  test('a store without live keys matches the server', async () => {
     await etcd.call('KV/DeleteRange', encode([1, Buffer.alloc(1)], [2, Buffer.alloc(1)]));
     await etcd.compact((await etcd.revision()) - 1n, true);
     const nothing = await take();
@@ -338,21 +341,21 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     expect(await checkContinuity(nothing.source, nothing.head.compactRevision)).toBeGreaterThan(0);
   });
 
-  // 3.4.23 cannot raise it.
+  // 3.4.23 cannot bump revisions.
   test.each(minor === '3.4' ? [] : [1_000_000_000])(
-    'a cluster that was restored with its revision raised by %i, before it starts and after writes',
+    'a cluster restored with its revision bumped by %i matches the server, before it starts and after writes',
     async (by) => {
       const dataDir = join(folder, `${minor}-raised`);
       const raise = ['--bump-revision', String(by), '--mark-compacted'];
       await run(program('etcdutl', minor), ['snapshot', 'restore', before.path, '--data-dir', dataDir, ...raise]);
       const raised = before.head.revision + BigInt(by);
-      // A copy: etcd is to find its file as it was left.
+      // Work on a copy, so that etcd finds its file unchanged.
       const path = join(folder, `${minor}-raised.db`);
       copyFileSync(join(dataDir, 'member/snap/db'), path);
       const file = await open(path);
       expect(file.head).toMatchObject({ revision: raised, compactRevision: raised, compactionFinished: 0n });
       expect(await checkContinuity(file.source, raised)).toBeGreaterThan(140);
-      // Its mark is the live key "" ever after; no range shows it.
+      // The bump marker remains as the live key "", which no range request returns.
       const keys = await countKeys(before.source, before.head, before.head.revision);
       expect(await countKeys(file.source, file.head, raised)).toBe(keys + 1);
 
@@ -373,7 +376,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     },
   );
 
-  test('users and roles by name', async () => {
+  test('users and roles are read by name', async () => {
     await cluster.etcdctl(['user', 'add', 'root:secret-of-root', '--interactive=false']);
     await cluster.etcdctl(['role', 'add', 'reader']);
     await cluster.etcdctl(['role', 'grant-permission', 'reader', 'read', 'dir/', '--prefix']);
