@@ -24,7 +24,7 @@ function hasPython(): boolean {
   }
 }
 
-test.skipIf(!hasPython())('the script of the documentation brings another etcd to a revision of the recorded changes', async () => {
+test.skipIf(!hasPython())('the documented script replays the change log into another etcd, up to a given revision', async () => {
   await using source = await startCluster({ minor: '3.6', members: 1 });
   await using target = await startCluster({ minor: '3.6', members: 1 });
   const put = (key: string, value: string): Promise<string> => source.etcdctl(['put', '--', key], { input: value });

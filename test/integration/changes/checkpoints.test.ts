@@ -22,7 +22,7 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-test('the recorded hash is that of a member at the same revision, although the cluster goes on', async () => {
+test("a checkpoint has the member's hash at the requested revision, even after later writes", async () => {
   const revision = await cluster.revision();
   await cluster.etcdctl(['put', 'later', 'x']);
   const entry = await new Checkpoints(subject.config.clusters['main']!, ordinaryMs, subject.context()).ask(revision, signal);
@@ -38,7 +38,7 @@ test('the recorded hash is that of a member at the same revision, although the c
   expect((await entries.next()).value).toEqual({ kind: 'hash', revision, compactRevision, hash });
 });
 
-test('no member is asked if it would apply no writes for longer than proof.maxStall', async () => {
+test('no hash is requested if the write stall would exceed proof.maxStall', async () => {
   const { maxStallMs } = subject.config.clusters['main']!.proof;
   const checkpoints = new Checkpoints(subject.config.clusters['main']!, () => maxStallMs + 1, subject.context());
   expect(await checkpoints.ask(await cluster.revision(), signal)).toBeUndefined();

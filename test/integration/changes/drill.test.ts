@@ -13,7 +13,7 @@ import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 const folder = temporaryFolder('drill-changes');
 afterAll(() => removeFolder(folder));
 
-test('a drill rehearses a random moment after a backup, if changes are recorded', async () => {
+test('with a change log, a drill restores a random point in time after a backup', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 1 });
   const subject = product({ folder, cluster, clusterOptions: { drill: { etcd: program('etcd', '3.6'), sharedDisk: true } } });
   await cluster.fill({ keys: 50, valueBytes: 100 });

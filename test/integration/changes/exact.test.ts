@@ -20,7 +20,7 @@ const folder = mkdtempSync(join(tmpdir(), 'etcd-warden-changes-'));
 afterAll(() => rmSync(folder, { recursive: true }));
 
 test.each(['3.4', '3.7'] as const)(
-  'a database built from changes has the HashKV of the live cluster at every revision, etcd %s',
+  'a database built from the change log has the HashKV of the live cluster at every revision, on etcd %s',
   async (minor) => {
     await using cluster = await startCluster({ minor, members: 1 });
     const [endpoint = ''] = cluster.endpoints;

@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** An etcd that goes back to an earlier state gives known revisions to other changes. */
+/** After a rollback to an earlier state, etcd reuses revision numbers for different writes. */
 import { cpSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
@@ -28,7 +28,7 @@ async function warden(...words: string[]): Promise<{ readonly code: number; read
   return { code, stdout: output.printed.join('\n'), stderr: output.said.join('\n') };
 }
 
-test('after the machine of an etcd was set back, its new changes are never mixed with the recorded ones', async () => {
+test('after a VM rollback, new changes are never mixed with the earlier change log', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 1 });
   const [member] = cluster.members;
   const start = (): Promise<Daemon> =>
@@ -90,6 +90,6 @@ test('after the machine of an etcd was set back, its new changes are never mixed
     const live = await cluster.etcdctl(['get', '', '--prefix', '--keys-only', `--rev=${revision}`]);
     expect(exported.match(/(first|second|lost)\/\d+/g)?.toSorted()).toEqual(live.match(/(first|second|lost)\/\d+/g)?.toSorted());
   }
-  expect((await warden('list', ...from)).stdout).toMatch(/gap|another history|restored or replaced/);
+  expect((await warden('list', ...from)).stdout).toMatch(/gap|different history|restored or replaced/);
   await daemon.stop();
 });

@@ -22,7 +22,7 @@ function recordAt(main: bigint): Buffer[] {
   return [encodeRecordStart(encodeRevision({ main, sub: 0n, tombstone: false }), record.length), record];
 }
 
-test('small files of changes are joined, but not in a bucket that keeps what is deleted', async () => {
+test('small segments are joined, except in a bucket that retains deleted objects', async () => {
   const folder = temporaryFolder('join-buckets');
   const gateway = await startGateway({ versioning: true });
   try {

@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** Recordings that hold two histories, as older releases wrote them, and segments that contradict each other or are damaged. */
+/** Tests change logs that mix two histories under one lineage, as older releases wrote them, and conflicting or damaged segments. */
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
@@ -17,7 +17,7 @@ const store = join(folder, 'store');
 const [unused] = await freePorts(1);
 type Recorded = WrittenSegment & { readonly last: bigint };
 let [early, late]: Manifest[] = [];
-/** After revision 10: up to 50 in the history that was lost, and up to 79 in the one that replaced it. */
+/** The histories diverge after revision 10. The lost history ends at revision 50, and its replacement at 79. */
 let old: Recorded, rest: Recorded, whole: Recorded;
 
 async function warden(...words: string[]): Promise<{ readonly code: number; readonly stdout: string; readonly stderr: string }> {
@@ -71,7 +71,7 @@ afterAll(() => removeFolder(folder));
 const exported = (backup: Manifest, revision: number): ReturnType<typeof warden> =>
   warden('export', backup.id, join(folder, `${revision}.db`), '--revision', String(revision), '--from', store, '--force');
 
-test('changes of two histories under one name are refused, and the backup that has the revision is named', async () => {
+test('a change log that mixes two histories is refused, and the error names the backup that has the revision', async () => {
   put(old);
   put(rest);
   const { code, stderr } = await exported(early!, 65);
@@ -80,14 +80,14 @@ test('changes of two histories under one name are refused, and the backup that h
   expect(stderr).toContain(`backup ${late!.id} has revision 65 in its own history`);
 });
 
-test('the lost history can still be restored, and the answer says that it is another one', async () => {
+test('the lost history can still be restored, with a note that a later backup has a different history', async () => {
   put(old);
   const { code, stderr } = await exported(early!, 45);
   expect({ code, stderr }).toMatchObject({ code: 0 });
-  expect(stderr).toContain(`backup ${late!.id} has another history`);
+  expect(stderr).toContain(`backup ${late!.id} has a different history`);
 });
 
-test('of two segments with other bytes for the same revisions, the one with the later hash of the member is used', async () => {
+test('if two segments conflict for the same revisions, the one that a later member hash proves is used', async () => {
   put(old);
   put(whole);
   expect(await exported(early!, 60)).toMatchObject({ code: 0 });
@@ -95,7 +95,7 @@ test('of two segments with other bytes for the same revisions, the one with the 
   expect((await warden('get', join(folder, '60.db'), 'old/20')).code).toBe(10);
 });
 
-test('of two segments that a hash proves both, neither is used, and the error names them', async () => {
+test('if hashes prove both of two conflicting segments, neither is used and the error names both', async () => {
   put(old);
   put(whole);
   const { code, stderr } = await exported(early!, 50);
@@ -106,7 +106,7 @@ test('of two segments that a hash proves both, neither is used, and the error na
   expect(stderr).toContain(early!.id);
 });
 
-test('if a joined segment is damaged, the small ones are used; without them, the newest backup before the moment is named', async () => {
+test('if a joined segment is damaged, the small segments are used; without them, the error names the newest backup before the damage', async () => {
   put({ key: whole.key, body: whole.body.subarray(0, whole.body.length - 9) });
   put(rest);
   expect(await exported(late!, 78)).toMatchObject({ code: 0 });

@@ -19,7 +19,7 @@ import { temporaryFolder } from '../../support/watchdog.ts';
 const folder = temporaryFolder('changes-outage');
 afterAll(() => rmSync(folder, { recursive: true }));
 
-test('changes wait in the folder while a store is down, and the recording says when it is half full and stops when it is full', async () => {
+test('changes are buffered locally while a store is down; the recorder warns when the directory is half full and stops when it is full', async () => {
   await using cluster = await startCluster({ minor: '3.5', members: 1 });
   const access = cluster.access();
   const signal = AbortSignal.timeout(60_000);
@@ -59,7 +59,7 @@ test('changes wait in the folder while a store is down, and the recording says w
   const first = start(from);
   const writer = cluster.writer({ perSecond: 100 });
   const waiting = (): readonly string[] => (existsSync(join(folder, 'changes')) ? readdirSync(join(folder, 'changes')) : []);
-  await until(() => waiting().length > 3, 'no changes wait');
+  await until(() => waiting().length > 3, 'no segments are waiting for upload');
   await writer.stop();
   const { revision: written } = await status();
   await sleep(500);
@@ -74,7 +74,10 @@ test('changes wait in the folder while a store is down, and the recording says w
   expect(await first.ended).toBeUndefined();
   expect(coverage(await listSegments(real, access.name, { signal }))).toEqual([{ first: from + 1n, last: written }]);
   expect(readdirSync(join(folder, 'changes'))).toEqual([]);
-  expect(said).toEqual(['changes wait in the local folder, because a store does not take them', 'the store takes changes again']);
+  expect(said).toEqual([
+    'cannot upload the change log to the store; changes are waiting in the local directory',
+    'change log uploads to the store have resumed',
+  ]);
 
   isDown = true;
   const second = start(written, { limitBytes: 200_000 });

@@ -11,25 +11,25 @@ beforeAll(async () => void (cluster = await startCluster({ minor: '3.7', members
 afterAll(() => cluster.stop());
 
 const watch = (endpoint: string, from: bigint, askEveryMs: number): Promise<void> => {
-  let answers = 0;
+  let responses = 0;
   return watchMember(cluster.access({ endpoints: [endpoint] }), {
     endpoint,
     from,
     signal: AbortSignal.timeout(60_000),
     askEveryMs,
-    onAnswer: () => ((answers += 1) > 2 ? 'stop' : undefined),
+    onAnswer: () => ((responses += 1) > 2 ? 'stop' : undefined),
     members: cluster.endpoints,
   });
 };
 
-test('a watch of a quiet cluster goes on if it begins at the newest revision, and not after it', async () => {
+test('a watch on an idle cluster stays alive if it starts at the newest revision, but not if it starts after it', async () => {
   const endpoint = cluster.endpoints[0]!;
   const { revision } = await withMember(cluster.access(), endpoint, (client) => client.status());
   await watch(endpoint, revision, 3_000);
-  await expect(watch(endpoint, revision + 1n, 500)).rejects.toThrow('no sign of life to a watch within 1000 ms');
+  await expect(watch(endpoint, revision + 1n, 500)).rejects.toThrow('did not respond to a watch progress request within 1000 ms');
 });
 
-test("a watch through etcd's own proxy ends, and the error names the members", async () => {
+test('a watch through etcd grpc-proxy fails, and the hint lists the member endpoints', async () => {
   const [port] = (await freePorts(1)) as [number];
   const proxy = startProcess(program('etcd', '3.7'), [
     'grpc-proxy',
@@ -37,15 +37,15 @@ test("a watch through etcd's own proxy ends, and the error names the members", a
     `--endpoints=${cluster.endpoints[0]}`,
     `--listen-addr=127.0.0.1:${port}`,
   ]);
-  const answers = (): Promise<boolean> =>
+  const isResponding = (): Promise<boolean> =>
     withMember(cluster.access(), `http://127.0.0.1:${port}`, (client) => client.status()).then(
       () => true,
       () => false,
     );
   try {
-    await until(answers, 'the proxy does not answer');
+    await until(isResponding, 'the proxy does not respond');
     await expect(watch(`http://127.0.0.1:${port}`, 1n, 500)).rejects.toMatchObject({
-      hint: `if a grpc-proxy of etcd answers there, set endpoints to ${cluster.endpoints[0]}`,
+      hint: `if this address is an etcd grpc-proxy, set endpoints to ${cluster.endpoints[0]}`,
     });
   } finally {
     proxy.kill('SIGKILL');

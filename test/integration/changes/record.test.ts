@@ -71,7 +71,7 @@ const revisionOf = async (cluster: Cluster): Promise<bigint> =>
 const hashOf = async (cluster: Cluster, revision: bigint): Promise<number> =>
   (await withMember(cluster.access(), cluster.endpoints[0]!, (client) => client.hashKv(revision, { timeoutMs: 5000 }))).hash;
 
-test('recorded changes give the data of any revision, although the watched member stops and the recorder starts again', async () => {
+test('the change log reproduces the data at any revision, across restarts of the watched member and of the recorder', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3 });
   await cluster.fill({ keys: 20, valueBytes: 50 });
   const base = await takeBase(cluster, folder);
@@ -96,13 +96,13 @@ test('recorded changes give the data of any revision, although the watched membe
     expect(await builtHash(base, target, from)).toBe(await hashOf(cluster, target));
 });
 
-describe('one member behind a network with faults', () => {
-  test('delays, lost packets and cut connections lose no change, and neither do large or crowded revisions', async () => {
+describe('one member behind a faulty network', () => {
+  test('no change is lost to delays, packet loss, dropped connections, large values or revisions with many keys', async () => {
     await using cluster = await startCluster({ minor: '3.5', members: 1 });
     await using proxy = await startTcpProxy(cluster.endpoints[0]!);
     const access = cluster.access({ endpoints: [proxy.endpoint], dialTimeoutMs: 1000, requestTimeoutMs: 3000 });
     const base = await takeBase(cluster, folder);
-    // More than the 4 MiB that clients usually take, in one answer: it is history when the recording begins.
+    // These writes precede the recording, so they arrive in one response that exceeds the usual client limit of 4 MiB.
     await crowd(cluster, 1);
     const recording = await startRecording('network', cluster, base.revision, access);
     const writer = cluster.writer({ perSecond: 100 });
@@ -126,7 +126,7 @@ describe('one member behind a network with faults', () => {
       expect(await builtHash(base, target, from)).toBe(await hashOf(cluster, target));
   });
 
-  test('a compaction that overtakes the recording ends the row, and names the first revision that can be had', async () => {
+  test('a compaction that overtakes the recorder ends the recorded range, and the first available revision is reported', async () => {
     await using cluster = await startCluster({ minor: '3.4', members: 1 });
     await using proxy = await startTcpProxy(cluster.endpoints[0]!);
     const access = cluster.access({ endpoints: [proxy.endpoint], dialTimeoutMs: 1000, requestTimeoutMs: 3000 });
@@ -134,7 +134,7 @@ describe('one member behind a network with faults', () => {
     const recording = await startRecording('compaction', cluster, from, access);
     const writer = cluster.writer({ perSecond: 200 });
     await recording.reached(from + 10n);
-    // Compactions close behind the newest revision do no harm while the recording follows.
+    // Compactions just behind the newest revision are harmless while the recorder keeps up.
     for (let round = 0; round < 15; round += 1) {
       await sleep(200);
       await cluster.etcdctl(['compact', String((await revisionOf(cluster)) - 1n)]).catch(() => '');
@@ -155,7 +155,10 @@ describe('one member behind a network with faults', () => {
   });
 });
 
-/** Revisions with as much as etcd takes: 1.4 MB values, 128 changes, a thousand keys deleted at once or with their lease, and made anew. */
+/**
+ * Writes revisions near etcd's limits: 1.4 MB values, 128 changes per transaction, and a thousand keys that are deleted
+ * by prefix or with their lease. Then recreates one key.
+ */
 async function crowd(cluster: Cluster, round: number): Promise<void> {
   const large = 'x'.repeat(1_400_000);
   for (let i = 0; i < 4; i += 1) await cluster.etcdctl(['put', `large/${i}`], { input: `${round}${large}` });

@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** Any moment between two backups, restored and looked into as people do, with real etcd before and after. */
+/** Tests point-in-time recovery and inspection through the CLI, with real etcd as the source and the target. */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -18,7 +18,7 @@ const folder = temporaryFolder('restore-changes');
 const store = join(folder, 'store');
 afterAll(() => removeFolder(folder));
 
-// The cluster is gone when it is restored: its endpoint must not be that of another program.
+// The cluster is gone at restore time, so its endpoint must not belong to another process.
 const [unused] = await freePorts(1);
 
 async function warden(...words: string[]): Promise<{ readonly code: number; readonly stdout: string; readonly stderr: string }> {
@@ -42,7 +42,7 @@ function put({ key, body }: WrittenSegment, to = 'store'): void {
   writeFileSync(path, body);
 }
 
-test('a revision and a time between two writes become a running etcd with the same data, and a gap is named', async () => {
+test('a revision or a time between two writes is restored to a running etcd with the same data, and a gap is reported', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 1 });
   const access = cluster.access();
   const [endpoint = ''] = cluster.endpoints;
@@ -104,13 +104,13 @@ test('a revision and a time between two writes become a running etcd with the sa
   expect(JSON.parse(exact.stdout)).toMatchObject({ revision: String(two.last - 1n) });
   expect((await warden('get', 'latest', 'a', '--from', store, '--revision', String(two.last))).stdout).toContain('two');
   expect((await warden('get', 'latest', 'a', '--put', '--dry-run', '--from', store, '--endpoints', endpoint)).stderr).toContain(
-    `a newer value is recorded: \`etcd-warden get latest a --revision ${two.last} --put --from ${store} --endpoints ${endpoint}\``,
+    `a newer value is in the change log: \`etcd-warden get latest a --revision ${two.last} --put --from ${store} --endpoints ${endpoint}\``,
   );
   expect((await warden('get', 'latest', 'a', '--put-prefix', '--dry-run', '--from', store, '--endpoints', endpoint)).stderr).toContain(
-    `newer values are recorded: \`etcd-warden get latest a --revision ${two.last} --put-prefix --from `,
+    `newer values are in the change log: \`etcd-warden get latest a --revision ${two.last} --put-prefix --from `,
   );
   expect((await warden('get', 'latest', 'leased', '--from', store, '--at', between, '--raw')).code).toBe(0);
-  // A person who searches for a lost key copies the time of its deletion.
+  // A user who searches for a lost key typically copies the time of its deletion.
   const deleted = await warden('get', 'latest', 'a', '--from', store, '--at', between);
   expect(deleted.stderr).toContain(`a was deleted at revision ${one.last}`);
   expect(deleted.stderr).toContain(`--revision ${one.last - 1n}`);
@@ -119,7 +119,7 @@ test('a revision and a time between two writes become a running etcd with the sa
   expect((await warden('export', 'latest', join(folder, 'at.db'), '--from', store, '--at', between)).code).toBe(0);
   expect((await warden('get', join(folder, 'at.db'), 'b')).stdout).toContain(String(one.last));
 
-  // These changes are lost: nothing recorded them, and the next backup no longer has them.
+  // These changes are lost: they are not in the change log, and are compacted before the next backup.
   await etcdctl('put', 'lost', '1');
   await etcdctl('put', 'lost', '2');
   const lost = two.last + 1n;
@@ -127,14 +127,14 @@ test('a revision and a time between two writes become a running etcd with the sa
   const second = await backup();
   const refused = await warden('restore', '--revision', String(lost), '--from', store, ...beside('lost'));
   expect(refused.code).toBe(10);
-  expect(refused.stderr).toContain(`before it: \`etcd-warden restore ${first.id} --revision ${two.last} --from `);
-  expect(refused.stderr).toContain(`after it: \`etcd-warden restore ${second.id}`);
+  expect(refused.stderr).toContain(`earlier \`etcd-warden restore ${first.id} --revision ${two.last} --from `);
+  expect(refused.stderr).toContain(`later \`etcd-warden restore ${second.id}`);
   const plan = await warden('restore', '--at', new Date(Date.parse(second.time) - 1).toISOString(), '--plan', '--from', store);
   expect(plan.stdout).toContain(`changes after revision ${two.last} are missing`);
   expect(plan.stdout).toContain(`--revision ${two.last}`);
 });
 
-test('a deleted prefix comes back with its last values, before and after the next backup', async () => {
+test('a deleted prefix can be restored with its last values, before and after the next backup', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 1 });
   const etcdctl = (...words: string[]): Promise<string> => cluster.etcdctl(words);
   const from = ['--from', join(folder, 'prefix'), '--endpoints', cluster.endpoints[0]!];
@@ -155,10 +155,10 @@ test('a deleted prefix comes back with its last values, before and after the nex
   const hint = `\`etcd-warden get latest orders/ --revision ${wanted} --put-prefix --from `;
   const restore = async (...words: string[]) => warden('get', ...words, '--put-prefix', '--dry-run', ...from);
   expect((await restore('latest', 'orders/')).stderr).toContain(
-    `2 keys with this prefix were deleted after revision ${wanted}. The data before that: ${hint}`,
+    `2 keys with this prefix were deleted after revision ${wanted}. To get the data from before the deletion: ${hint}`,
   );
   expect((await restore(before, 'orders/')).stderr).toContain(
-    `newer values are recorded: \`etcd-warden get latest orders/ --at ${before} --put-prefix`,
+    `newer values are in the change log: \`etcd-warden get latest orders/ --at ${before} --put-prefix`,
   );
   await backup();
   expect((await restore('latest', 'orders/')).stderr).toContain(hint);
@@ -170,7 +170,7 @@ test('a deleted prefix comes back with its last values, before and after the nex
   expect(shown.stdout).toMatch(/orders\/2 .* new/);
 });
 
-test('changes finds an object of Kubernetes by its name, also after it was deleted', async () => {
+test('`changes` finds a Kubernetes object by name, even after it was deleted', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 1 });
   const from = ['--from', join(folder, 'objects')];
   const settings = '/registry/configmaps/shop/settings';
@@ -186,7 +186,7 @@ test('changes finds an object of Kubernetes by its name, also after it was delet
   expect(deleted.stdout.trim().split('\n')).toEqual([expect.stringMatching('KEY'), expect.stringMatching(`delete .*${settings}`)]);
   expect((await warden('changes', 'cm', ...from)).stderr).toContain('add its namespace with -n');
 
-  // The next backup ends with the deletion, and etcd has forgotten it.
+  // The deletion is the last revision of the next backup, and etcd has compacted it away.
   await cluster.etcdctl(['compact', String(recorded.last)]);
   expect((await warden('backup', '--endpoints', cluster.endpoints[0]!, '--to', from[1]!)).code).toBe(0);
   for (const words of [[settings], ['configmap', 'settings', '-n', 'shop']]) {

@@ -9,10 +9,10 @@ import { seeded } from '../../support/random.ts';
 const SEED = 4;
 
 test.runIf(isEveryVariantTested())(
-  'while members are killed, compacted and replaced and stores fail, every moment that can be restored has the data of that moment',
+  'every restorable point in time has the correct data, while members are killed, compacted and replaced and stores fail',
   async () => {
     await using world = await createWorld(30, 250_000);
-    // No restore can reach a moment before the first backup.
+    // A point in time before the first backup cannot be restored.
     await untilRecorded(world, 1n);
     const writer = world.cluster.writer({ perSecond: 50 });
     const signal = AbortSignal.timeout(25_000);

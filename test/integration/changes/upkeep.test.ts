@@ -26,7 +26,7 @@ async function put(key: string, value: string): Promise<void> {
   if (key === 'app/a') values.set(String(answer.header.revision), value);
 }
 
-/** Until a store has every change so far. */
+/** Waits until the store has every change so far. */
 async function untilRecorded(): Promise<void> {
   const revision = await cluster.revision();
   await withStores(subject.config, ['disk'], silentLogger, ([store]) =>
@@ -48,7 +48,7 @@ beforeAll(async () => {
   await subject.backup();
   const stop = new AbortController();
   const recording = recordChanges({ cluster: 'main' }, subject.context({ signal: stop.signal }), () => 0);
-  // What came before the recording would be one segment.
+  // Wait for the recorder to start, because all earlier changes would end up in one segment.
   await put('other', 'first');
   await untilRecorded();
   for (let round = 1; round <= 12; round += 1) {
@@ -59,7 +59,7 @@ beforeAll(async () => {
   await cluster.etcdctl(['del', 'app/a']);
   await put('/registry/secrets/default/token', JSON.stringify({ kind: 'Secret', data: { token: 'aGlkZGVu' } }));
   await untilRecorded();
-  // The next backup lacks everything before it.
+  // Compact, so that the next backup contains none of the earlier history.
   const { revision } = await withMember(cluster.access(), cluster.endpoints[0]!, (client) => client.status());
   await cluster.etcdctl(['compact', String(revision)]);
   await subject.backup();
@@ -79,7 +79,7 @@ interface Window {
   readonly gaps: readonly unknown[];
 }
 
-test('list, status and the survey show the same window, and retention keeps the backup that it needs', async () => {
+test('`list`, `status` and the inventory show the same recovery window, and retention keeps the backup that the window needs', async () => {
   const [listed, status] = await Promise.all([warden('list', '--json'), warden('status', '--json')]);
   const list = listed.json<{ window: Window; backups: { revision: string; retention: { reasons: string[] }[] }[] }>();
   const [first, second] = list.backups;
@@ -102,7 +102,7 @@ interface Change {
   readonly preview?: string;
 }
 
-test('changes and history find what no backup holds, and mask secrets, also after small segments were joined', async () => {
+test('`changes` and `history` find values that are in no backup and mask secrets, even after small segments were joined', async () => {
   const before = await warden('changes', 'app/', '--json');
   const context = subject.context();
   const joined = await withStores(subject.config, ['disk'], silentLogger, ([store]) =>

@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** A cluster that was restored goes on under its old name: its backups are taken without a question, and nothing that protects the older ones is lost. */
+/** A restored cluster keeps its old name. Its backups need no confirmation, and the older backups stay protected. */
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -38,7 +38,7 @@ describe('a restored cluster under the name of the old one', () => {
     await using old = await startCluster({ minor: '3.6' });
     await old.fill({ keys: 100, valueBytes: 100 });
     before = (await old.members[0]!.status()).clusterId.toString(16);
-    // With the lock: the backup holds that of the process which took it.
+    // Back up with coordination, so that the backup contains the lock of the process that took it.
     const settings = { retention: { keepLast: 1 } };
     await product({ folder, cluster: old, clusterOptions: settings }).backup();
     first = (await product({ folder, cluster: old, clusterOptions: settings }).backup()).id;
@@ -49,7 +49,7 @@ describe('a restored cluster under the name of the old one', () => {
     removeFolder(folder);
   });
 
-  /** The same backup again, to other folders. */
+  /** Restores the same backup into the given directory. */
   async function restore(folders: string, ...more: string[]): Promise<{ readonly clusterId: string; readonly token: string }> {
     mkdirSync(join(folder, folders), { recursive: true });
     const flags = ['--member', 'all', '--data-dir', join(folder, folders, '{member}'), '--initial-cluster', initialClusterOf(sites)];
@@ -62,9 +62,9 @@ describe('a restored cluster under the name of the old one', () => {
     return warden('restore', '--check', ...args);
   }
 
-  test('nobody answers yet: not restored, and nothing else is claimed', async () => {
+  test('the check reports `unreachable` until the members start, and then `restored`', async () => {
     const { clusterId, token } = await restore('members');
-    // Another attempt is prepared and told to the stores, and never comes to run.
+    // A second attempt is built and recorded in the stores, but never started.
     await restore('never', '--attempt', '2');
     const early = await check('--timeout', '500ms');
     expect(early.code, early.stdout + early.stderr).toBe(1);
@@ -77,7 +77,7 @@ describe('a restored cluster under the name of the old one', () => {
     expect(found.json<Checked>().members.map(({ asRecorded }) => asRecorded)).toEqual([true, true, true]);
   });
 
-  test('the record is found in the stores, beside the data directory, or where it is named; for people it is a table', async () => {
+  test('the check finds the record in the stores, next to the data directory or at --record, and prints a table without --json', async () => {
     for (const args of [
       ['--record', join(folder, 'members', 'm2.restore.json')],
       ['--data-dir', sites[2]!.dataDir],
@@ -91,25 +91,25 @@ describe('a restored cluster under the name of the old one', () => {
     expect(people.stdout).toMatch(/m3 .*yes/);
   });
 
-  test('the record of an attempt that never ran accepts nothing; that of this one accepts its first backup without a question', async () => {
+  test('the first backup is accepted automatically through the record of the running attempt, not of the one that never ran', async () => {
     const taken = await warden('backup');
     expect(taken.code, taken.stdout + taken.stderr).toBe(0);
     const { id, newGeneration } = taken.json<{ id: string; newGeneration: { reason: string; accepted: boolean } }>();
     expect(newGeneration).toMatchObject({
       accepted: true,
-      reason: expect.stringMatching(/the cluster id is .*it was restored on .* from/) as string,
+      reason: expect.stringMatching(/the cluster ID is .*it was restored on .* from/) as string,
     });
     const { clusterId } = JSON.parse(readFileSync(join(folder, 'members', 'm1.restore.json'), 'utf8')) as { clusterId: string };
     expect((await list()).generations).toMatchObject([
       { clusterId: before, accepted: true },
       { clusterId, accepted: true },
     ]);
-    // The newest verified backup of the old cluster stays until somebody releases it.
+    // The newest verified backup of the old cluster is kept until an operator releases it.
     expect((await warden('backup', '--prune')).code).toBe(0);
     const left = (await list()).backups.map((backup) => backup.id);
     expect(left).toContain(first);
     expect(left).not.toContain(id);
-    // Clients go on, and compact: from now on less can be proved, and a script learns it from the exit code.
+    // After clients write and compact, the check proves less, and the exit code reports that.
     await cluster.etcdctl(['put', 'key', 'value']);
     await cluster.etcdctl(['compact', String((await cluster.members[0]!.status()).revision)]);
     const late = await check();
@@ -133,11 +133,11 @@ describe('a restored cluster under the name of the old one', () => {
     const foreign = await runWarden(['restore', '--check', '--config', config.configPath, '--json']);
     expect(foreign.code, foreign.stdout).toBe(13);
     expect(foreign.json()).toMatchObject({
-      error: { code: 'verification-failed', message: expect.stringContaining('which no known restore made') as string },
+      error: { code: 'verification-failed', message: expect.stringContaining('which no known restore created') as string },
     });
   });
 
-  test('a daemon goes on with it: no alarm, ready, and what it takes belongs to the restored cluster', async () => {
+  test('a daemon backs up the restored cluster without an alert, and the backups belong to the new generation', async () => {
     await cluster.stop();
     const { clusterId, token } = await restore('third', '--attempt', '3');
     cluster = await startRestored({
@@ -155,7 +155,7 @@ describe('a restored cluster under the name of the old one', () => {
       { everyMs: 200 },
     );
     expect(await daemon.metric('etcd_warden_generation_unaccepted')).toBe(0);
-    expect(daemon.output()).toContain('which a restore had announced');
+    expect(daemon.output()).toContain('as announced by a restore');
     expect(daemon.output()).not.toContain('accept-cluster');
     expect((await daemon.get('/readyz')).body).not.toContain('generation-unaccepted');
     await daemon.stop();

@@ -1,7 +1,8 @@
 // @programs etcd-3.4 etcd-3.6 etcd-3.7
 /**
- * Members are known by the very bytes of their peer URLs. Here each form that etcd takes is restored by three invocations that know nothing of each other, pasted as
- * a plan prints them, and real etcd has to make one cluster of it: IPv6, names, several URLs of one member, and all of them mixed.
+ * Member IDs depend on the exact bytes of the peer URLs. Each URL form that etcd accepts is restored by three
+ * independent invocations, run as the plan prints them, and real etcd must form one cluster. The forms are IPv6, host
+ * names, several URLs for one member, and a mix of these.
  */
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -20,9 +21,9 @@ import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 
 const MINORS = variants<EtcdMinor>(['3.7'], ['3.4']);
 
-/** Not every container has it. */
+/** Some containers have no IPv6. */
 const HAS_IPV6 = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === '::1'));
-/** Programs see an /etc/hosts of their own in a mount namespace of their own, which needs no change of the machine, but a right that containers may lack. */
+/** A mount namespace gives processes their own /etc/hosts without changing the host. It needs a privilege that containers may lack. */
 const NAMESPACE = ['unshare', ...(process.geteuid?.() === 0 ? [] : ['--user', '--map-root-user']), '--mount'] as const;
 const HAS_NAMES = mayBind();
 
@@ -36,32 +37,32 @@ function mayBind(): boolean {
 }
 
 const LOOPBACK = HAS_IPV6 ? '[::1]' : '127.0.0.1';
-/** A second address of the machine, so that the names lead to different ones. */
+/** A second local address, so that the names resolve to different addresses. */
 const SECOND = HAS_IPV6 ? '::1' : '127.0.0.2';
 const HOSTS = `127.0.0.1 localhost m-1.etcd.example.test\n${SECOND} m-2.etcd.example.test\n127.0.0.3 m-3.etcd.example.test\n`;
 
-/** Peer URLs of m1, m2 and m3; `:` at the end of each is followed by its port. Scheme and host as people may write them. */
+/** The peer URLs of m1, m2 and m3. The port is appended after the trailing `:`. Scheme and host are spelled as users might write them. */
 const FORMS: readonly { readonly title: string; readonly urls: readonly (readonly string[])[]; readonly own: boolean }[] = [
   HAS_IPV6
     ? { title: 'IPv6 addresses', urls: [['http://[::1]:'], ['http://[0:0:0:0:0:0:0:1]:'], ['http://[::0001]:']], own: false }
     : {
-        title: 'IPv4 addresses (this machine has no IPv6)',
+        title: 'IPv4 addresses (this host has no IPv6)',
         urls: [['http://127.0.0.1:'], ['http://127.0.0.2:'], ['http://127.0.0.3:']],
         own: false,
       },
   {
-    title: `a name, an upper-case scheme, and two URLs of one member, ${HAS_IPV6 ? 'of IPv6 and IPv4' : 'of IPv4: this machine has no IPv6'}`,
+    title: `a host name, an upper-case scheme, and one member with two URLs (${HAS_IPV6 ? 'IPv6 and IPv4' : 'both IPv4: this host has no IPv6'})`,
     urls: [['http://localhost:'], ['HTTP://127.0.0.1:'], [`http://${LOOPBACK}:`, 'http://127.0.0.1:']],
     own: false,
   },
   HAS_NAMES
     ? {
-        title: 'names in whatever case, which lead to different addresses',
+        title: 'mixed-case host names that resolve to different addresses',
         urls: [['http://m-1.etcd.example.test:'], ['http://M-2.etcd.Example.test:'], ['http://m-3.etcd.example.test:']],
         own: true,
       }
     : {
-        title: 'the name localhost alone: this machine lets nobody bind an /etc/hosts of his own',
+        title: 'only the name localhost (this host does not allow a bind mount over /etc/hosts)',
         urls: [['http://localhost:'], ['http://localhost:'], ['http://localhost:']],
         own: false,
       },
@@ -85,7 +86,7 @@ afterEach(async () => {
   removeFolder(place);
 });
 
-/** What runs one line of a shell, where names are those of this test when `own` is set. */
+/** Returns the argv that runs one shell line. With `own`, the line uses the /etc/hosts of this test. */
 function shell(line: string, own: boolean): [string, ...string[]] {
   const script = ['bash', '-e', '-o', 'pipefail', '-c'];
   return own
@@ -108,7 +109,7 @@ function commandsOf({ steps }: RestorePlan, name: string): readonly string[] {
   return steps.filter((each) => each.name === name).flatMap(({ commands }) => commands);
 }
 
-describe.each(MINORS)('on etcd %s three invocations that know nothing of each other make one cluster of', (minor: EtcdMinor) => {
+describe.each(MINORS)('on etcd %s, three independent invocations form one cluster from', (minor: EtcdMinor) => {
   let source: ReturnType<typeof plannedSource>;
   let store: string;
   beforeAll(async () => {
@@ -153,7 +154,7 @@ describe.each(MINORS)('on etcd %s three invocations that know nothing of each ot
         peers.join(','),
       ),
     );
-    // One of them with etcd's own tool, which has to come to the same ids from the same words.
+    // One member is built with etcdutl, which must derive the same IDs from the same arguments.
     const [first, second, third] = plan.members;
     const quiet = '--endpoints http://127.0.0.1:1';
     await Promise.all([

@@ -1,4 +1,7 @@
-/** Builds members in a process of its own, to be killed, or on a disk that only it sees. Its order is the argument, its report the only line that it prints. */
+/**
+ * Builds members in a child process, so that a test can kill it or give it a private mount. It takes the options as a
+ * JSON argument and prints the report as a single line.
+ */
 import { readFileSync } from 'node:fs';
 import { flushCompileCache } from 'node:module';
 import { errorDetails } from '../../../src/errors.ts';
@@ -47,7 +50,7 @@ export async function carryOut(order: BuildOrder): Promise<BuildReport> {
 }
 
 if (import.meta.main) {
-  // Node keeps compiled code at the end, which a process that is killed never comes to.
+  // Node writes the compile cache on exit, which a killed process never reaches.
   flushCompileCache();
   process.stdout.write(JSON.stringify(await carryOut(JSON.parse(process.argv[2]!) as BuildOrder)));
 }

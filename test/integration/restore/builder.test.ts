@@ -15,7 +15,7 @@ import { requestOf, type BuildOrder } from './build-child.ts';
 const { signal } = new AbortController();
 
 let common: string;
-/** Of 3.4, which every release takes. */
+/** Snapshots from etcd 3.4, which every release can restore. */
 const snapshots = { plain: '', kubernetes: '', alarmed: '' };
 beforeAll(async () => {
   common = temporaryFolder('restore-builder');
@@ -55,7 +55,7 @@ function order(changes: Partial<BuildOrder> = {}): BuildOrder {
 const build = (changes: Partial<BuildOrder>, until_: AbortSignal = signal): Promise<BuildResult> =>
   buildMembers(requestOf(order(changes)), restoreContext(until_));
 
-/** A program that says it is etcdutl 3.6, and then does this. */
+/** Writes a script that reports itself as etcdutl 3.6, and runs `script` for any other command. */
 function fakeTool(script: string): string {
   const path = join(folder, 'etcdutl');
   writeFileSync(path, `#!/bin/sh\n[ "$1" = version ] && { echo 'etcdutl version: 3.6.99'; exit; }\n${script}\n`);
@@ -72,17 +72,20 @@ describe('the builder', () => {
       signal,
     );
 
-  test.each(['3.5', '3.6', '3.7'] as const)('of etcd %s is its own etcdutl, and says which', async (minor) => {
-    const tool = program('etcdutl', minor);
-    const chosen = await choose({ minor, etcdutl: tool });
-    expect(chosen).toEqual({
-      name: 'etcdutl',
-      reason: expect.stringMatching(/^etcdutl 3\.\d\.\d+ can do everything that was requested$/),
-      program: tool,
-    });
-  });
+  test.each(['3.5', '3.6', '3.7'] as const)(
+    'for etcd %s is the etcdutl of that release, and the reason names its version',
+    async (minor) => {
+      const tool = program('etcdutl', minor);
+      const chosen = await choose({ minor, etcdutl: tool });
+      expect(chosen).toEqual({
+        name: 'etcdutl',
+        reason: expect.stringMatching(/^etcdutl 3\.\d\.\d+ supports everything that was requested$/),
+        program: tool,
+      });
+    },
+  );
 
-  test('of 3.4 is our own unless its etcdctl is asked for by name', async () => {
+  test('for etcd 3.4 is native unless etcdctl is requested explicitly', async () => {
     const etcdutl = program('etcdctl', '3.4');
     expect(await choose({ minor: '3.4', etcdutl })).toMatchObject({
       name: 'native',
@@ -91,33 +94,33 @@ describe('the builder', () => {
     expect(await choose({ minor: '3.4', etcdutl, builder: 'etcdutl' })).toMatchObject({ name: 'etcdutl', program: etcdutl });
   });
 
-  test('is our own with an etcdutl of another minor, with none anywhere, and with one that is something else', async () => {
+  test('is native if etcdutl is from a different minor version, is missing, or is not really etcdutl', async () => {
     const other = program('etcdutl', '3.5');
     const silent = fakeTool('');
     writeFileSync(silent, '#!/bin/sh\necho hello\n');
     for (const [etcdutl, reason] of [
-      [other, /is of etcd 3\.5\.\d+, and the data directory is for etcd 3\.6$/],
-      ['/nowhere/etcdutl', /^there is no \/nowhere\/etcdutl$/],
+      [other, /is from etcd 3\.5\.\d+, but the data directory is for etcd 3\.6$/],
+      ['/nowhere/etcdutl', /^\/nowhere\/etcdutl does not exist$/],
       ['etcdutl-that-nobody-has', /^there is no etcdutl-that-nobody-has on the PATH$/],
-      [silent, /does not print a version as etcdutl does$/],
+      [silent, /does not print its version in the format of etcdutl$/],
       [folder, /cannot be run: spawn .* EACCES$/],
     ] as const) {
       expect(await choose({ etcdutl })).toEqual({ name: 'native', reason: expect.stringMatching(reason), program: undefined });
       await expect(choose({ etcdutl, builder: 'etcdutl' })).rejects.toMatchObject({
         code: 'refused',
-        message: expect.stringMatching(/^the builder etcdutl cannot be used: /),
+        message: expect.stringMatching(/^the etcdutl builder cannot be used: /),
       });
     }
   });
 
   test.each([
     ['an older revision', { content: { ...WHOLE, revision: 5n } }, /older revision/],
-    ['some of the keys', { content: { ...WHOLE, only: [Buffer.from('/a')] } }, /leave keys out/],
-    ['all but some keys', { content: { ...WHOLE, without: [Buffer.from('/a')] } }, /leave keys out/],
-    ['a dense database', { content: { ...WHOLE, defragmented: true } }, /copies the database/],
-    ['revisions that are raised', { content: { ...WHOLE, bump: { by: 5n } } }, /raises revisions/],
-    ['alarms that are dropped', { alarms: true }, /keeps the alarms/],
-  ] as const)('of %s is our own, whatever etcdutl is there', async (_, changes, reason) => {
+    ['some of the keys', { content: { ...WHOLE, only: [Buffer.from('/a')] } }, /exclude keys/],
+    ['all but some keys', { content: { ...WHOLE, without: [Buffer.from('/a')] } }, /exclude keys/],
+    ['a defragmented database', { content: { ...WHOLE, defragmented: true } }, /copies the database/],
+    ['bumped revisions', { content: { ...WHOLE, bump: { by: 5n } } }, /bumps revisions/],
+    ['dropped alarms', { alarms: true }, /keeps the alarms/],
+  ] as const)('for %s is native, even if etcdutl is available', async (_, changes, reason) => {
     const etcdutl = program('etcdutl', '3.6');
     expect(await choose({ ...changes, etcdutl })).toMatchObject({ name: 'native', reason: expect.stringMatching(reason) });
     await expect(choose({ ...changes, etcdutl, builder: 'etcdutl' })).rejects.toThrow(reason);
@@ -134,27 +137,27 @@ describe('etcdutl', () => {
     process.env = environment;
   });
 
-  test('gives way to our own builder where the whole read finds keys of Kubernetes, or an alarm', async () => {
+  test('is replaced by the native builder if the full read finds Kubernetes keys or an alarm', async () => {
     const etcdutl = program('etcdutl', '3.6');
     const content = { ...WHOLE, bump: 'auto' } as const;
     const raised = await build({ etcdutl, snapshot: snapshots.kubernetes, content });
-    expect(raised.builder).toEqual({ name: 'native', reason: expect.stringContaining('raises revisions') });
+    expect(raised.builder).toEqual({ name: 'native', reason: expect.stringContaining('bumps revisions') });
     expect(raised.record.raisedFrom).toBe('4');
     const dropped = await build({ etcdutl, snapshot: snapshots.alarmed, targets: [{ member: 'm1', dataDir: join(folder, 'm2') }] });
     expect(dropped.builder).toEqual({ name: 'native', reason: expect.stringContaining('keeps the alarms') });
     expect(dropped.database.droppedAlarms).toBe(1);
   });
 
-  test('is refused where it was asked for by name and the whole read shows that it cannot do it', async () => {
+  test('is refused if it was requested explicitly and the full read shows that it cannot do the restore', async () => {
     const asked = { etcdutl: program('etcdutl', '3.6'), builder: 'etcdutl' } as const;
     await expect(build({ ...asked, snapshot: snapshots.alarmed })).rejects.toMatchObject({ code: 'refused' });
     await expect(build({ ...asked, snapshot: snapshots.kubernetes, content: { ...WHOLE, bump: 'auto' } })).rejects.toThrow(
-      /raises revisions/,
+      /bumps revisions/,
     );
     expect(left()).toEqual([]);
   });
 
-  test('that fails is done without, unless it was asked for by name: then its last words are told', async () => {
+  test('that fails is replaced by the native builder, unless it was requested explicitly, and its last output line is reported', async () => {
     const etcdutl = fakeTool('echo working; echo "Error: no space left on device" >&2; exit 7');
     expect((await build({ etcdutl })).builder).toEqual({
       name: 'native',
@@ -165,12 +168,12 @@ describe('etcdutl', () => {
     expect(left()).toEqual(['m1', 'm1.restore.json']);
   });
 
-  test('that makes nothing, although it ends well, makes no restore', async () => {
+  test('that exits with code 0 but creates nothing fails the restore', async () => {
     await expect(build({ etcdutl: fakeTool('exit 0'), builder: 'etcdutl' })).rejects.toMatchObject({ code: 'failed' });
     expect(left()).toEqual([]);
   });
 
-  test('that hangs is killed with the restore, and nothing is left', async () => {
+  test('that hangs is killed when the restore is aborted, and nothing is left behind', async () => {
     const stop = new AbortController();
     const etcdutl = fakeTool(`echo $$ >${join(folder, 'said')}; exec sleep 1000`);
     const building = build({ etcdutl }, stop.signal);
@@ -185,7 +188,7 @@ describe('etcdutl', () => {
     expect(left()).toEqual([]);
   });
 
-  test('gets nothing of our environment', async () => {
+  test('does not inherit the environment of etcd-warden', async () => {
     process.env['ETCDUTL_DATA_DIR'] = '/elsewhere';
     process.env['AWS_SECRET_ACCESS_KEY'] = 'secret';
     await build({ etcdutl: fakeTool(`env >${join(folder, 'said')}; exit 1`) });

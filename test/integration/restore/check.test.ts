@@ -1,5 +1,5 @@
 // @programs etcd-3.4 etcd-3.5 etcd-3.6 etcd-3.7
-/** Whether a cluster is what was restored, asked of real members. They are built by etcdutl, and the record holds what the source's own members answered. */
+/** Tests the restore check against real members. etcdutl builds them, and the record holds the values that the source members reported. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { program, type EtcdMinor } from '../../../tools/programs.ts';
@@ -34,7 +34,7 @@ interface Snapshot {
   readonly hash: number;
 }
 
-/** A snapshot of a cluster that nobody writes to, and what its member says of its data. */
+/** Takes a snapshot of an idle cluster, together with the hash and revisions that its member reports. */
 async function snapshotOf(source: Cluster, name: string): Promise<Snapshot> {
   const path = join(folder, `${name}.db`);
   const endpoint = source.members[0]!.direct;
@@ -88,7 +88,7 @@ async function check(
   record: RestoreRecord,
   cluster: RestoredCluster,
   endpoints?: readonly string[],
-  // What is restored, or never will be, is told at once; only what may still come is waited for.
+  // A final outcome is reported immediately. The check only waits while the outcome can still change.
   timeoutMs = 20_000,
   requestTimeoutMs = 5_000,
 ): Promise<Told> {
@@ -121,7 +121,7 @@ describe('three members', () => {
     await source?.stop();
   });
 
-  test('are restored when each of them has answered everything, the leader last, one hash at a time', async () => {
+  test('are restored once each has passed every check; they are hashed one at a time, the leader last', async () => {
     let leader = '';
     let checked: Told | undefined;
     await until(
@@ -130,7 +130,7 @@ describe('three members', () => {
         checked = await check(record, cluster);
         return leader === (await leaderOf(cluster));
       },
-      () => 'there are elections all the time',
+      () => 'the leader keeps changing',
     );
     const { result, told } = checked!;
     expect(result).toMatchObject({ outcome: 'restored', reasons: [] });
@@ -140,26 +140,26 @@ describe('three members', () => {
     );
     const leading = result.members.find(({ name }) => told.at(-1)?.startsWith(name));
     expect(leader).toBe(leading?.id);
-    expect(told.filter((line) => line.includes('applies no writes for about'))).toHaveLength(3);
+    expect(told.filter((line) => line.includes('blocks writes on it for about'))).toHaveLength(3);
   });
 
-  test('are restored also when etcd has other names than the restore gave: a note says so', async () => {
+  test('are restored even if etcd runs with different member names, and a note reports that', async () => {
     const members = record.members.map((member) => ({ ...member, name: `default-${member.name}` }));
     const { result } = await check({ ...record, members }, cluster);
     expect(result).toMatchObject({ outcome: 'restored', reasons: [] });
-    expect(result.notes).toContainEqual(expect.stringContaining('default-m1 now has the name m1'));
+    expect(result.notes).toContainEqual(expect.stringContaining('default-m1 is now named m1'));
   });
 
-  test('are found from one address: the others are advertised', async () => {
+  test('are discovered from one endpoint through their advertised URLs', async () => {
     expect((await check(record, cluster, [sites[1]!.client])).result.outcome).toBe('restored');
   });
 
-  test('are restored also when clients have written since', async () => {
+  test('are restored even if clients have written since', async () => {
     await cluster.etcdctl(['put', 'written/since', 'x']);
     expect((await check(record, cluster)).result).toMatchObject({ outcome: 'restored' });
   });
 
-  test('one of another cluster among the addresses is named, and nobody calls this restored', async () => {
+  test('an endpoint of a different cluster is reported, and the outcome is `differs`', async () => {
     const { result } = await check(record, cluster, [...sites.map(({ client }) => client), source.endpoints[0]!]);
     expect(result.outcome).toBe('differs');
     expect(result.reasons).toEqual([
@@ -167,56 +167,56 @@ describe('three members', () => {
     ]);
   });
 
-  test('another hash than was restored: everybody who has it is named, with both numbers', async () => {
+  test('a hash mismatch is reported for every affected member, with both hashes', async () => {
     const { result } = await check({ ...record, hash: (record.hash ^ 1) >>> 0 }, cluster);
     expect(result.outcome).toBe('differs');
     expect(result.reasons).toHaveLength(3);
     expect(result.reasons[0]).toContain(
-      `has the hash ${record.hash} at revision ${record.revision}, ${(record.hash ^ 1) >>> 0} was restored`,
+      `has hash ${record.hash} at revision ${record.revision}, but the restored hash is ${(record.hash ^ 1) >>> 0}`,
     );
     expect(result.members.map((member) => member.asRecorded)).toEqual([false, false, false]);
   });
 
-  test('an alarm is named, with the member', async () => {
+  test('an alarm is reported with its member', async () => {
     const [member] = record.members;
     await raise(cluster, BigInt(`0x${member!.id}`));
     try {
       expect((await check(record, cluster)).result).toMatchObject({
         outcome: 'differs',
-        reasons: [`NOSPACE is armed for member ${member!.name}`],
+        reasons: [`the NOSPACE alarm is active for member ${member!.name}`],
       });
     } finally {
       await cluster.etcdctl(['alarm', 'disarm']);
     }
   });
 
-  test('a member that is late is waited for, and named', async () => {
+  test('the check waits for a late member, and names it', async () => {
     const third = cluster.members[2]!;
     await third.kill();
-    // If it led, the others first elect a leader.
+    // If it was the leader, the other members must elect a new one first.
     await Promise.all(cluster.members.slice(0, 2).map((member) => member.waitHealthy()));
     const early = await check(record, cluster, undefined, 3_000);
     expect(early.result.outcome).toBe('waiting');
-    expect(early.result.reasons.join()).toContain(`m3 (${record.members.find(({ name }) => name === 'm3')!.id}) did not answer`);
-    expect(early.told[0]).toMatch(/^2 of 3 members answer; waiting: /);
+    expect(early.result.reasons.join()).toContain(`m3 (${record.members.find(({ name }) => name === 'm3')!.id}) did not respond`);
+    expect(early.told[0]).toMatch(/^2 of 3 members respond; waiting: /);
     const [late] = await Promise.all([check(record, cluster, undefined, 30_000), third.restart()]);
     expect(late.result.outcome).toBe('restored');
   });
 
-  test('without quorum nothing is restored, although what is left answers', async () => {
+  test('without quorum the cluster does not count as restored, although the remaining member responds', async () => {
     const gone = cluster.members.slice(1);
     await Promise.all(gone.map((member) => member.kill()));
     const { result } = await check(record, cluster, undefined, 4_000, 2_000);
     expect(result.outcome).toBe('waiting');
-    expect(result.reasons.join()).toMatch(/m[23] \(\w+\), m[23] \(\w+\) did not answer/);
-    expect(result.reasons.join()).toMatch(/m1 knows no leader|m1: .*(no leader|timed out|did not answer)/);
+    expect(result.reasons.join()).toMatch(/m[23] \(\w+\), m[23] \(\w+\) did not respond/);
+    expect(result.reasons.join()).toMatch(/m1 has no leader|m1: .*(no leader|timed out|did not respond)/);
     await Promise.all(gone.map((member) => member.restart({ wait: false })));
     await Promise.all(cluster.members.map((member) => member.waitHealthy()));
   });
 
-  test('compacted just at the recorded revision, members remember its hash as of the compaction before, which is the recorded one', async () => {
+  test('after a compaction exactly at the recorded revision, members return their cached hash, which matches the record', async () => {
     await cluster.etcdctl(['compact', String(snapshot.revision), '--physical']);
-    // They remember it when they have done with the compaction, each for itself.
+    // Each member caches the hash when its own compaction finishes.
     let told: Told | undefined;
     await until(
       async () => (told = await check(record, cluster)).result.outcome === 'restored',
@@ -224,36 +224,36 @@ describe('three members', () => {
       { everyMs: 200 },
     );
     expect(told?.result.members.map(({ compactRevision }) => compactRevision)).toEqual(['2', '2', '2']);
-    // Whoever was restarted remembers nothing.
+    // A restart clears the cached hash.
     await cluster.members[1]!.restart();
     expect((await check(record, cluster, undefined, 30_000)).result).toMatchObject({ outcome: 'agreed' });
   });
 
-  test('once clients have compacted past it, only agreement is proved, and it is not called restored', async () => {
+  test('once clients have compacted past the restored revision, the outcome is only `agreed`', async () => {
     await cluster.etcdctl(['put', 'written/later', 'x']);
     await cluster.etcdctl(['compact', String(snapshot.revision + 1n)]);
     const { result } = await check(record, cluster);
     expect(result.outcome).toBe('agreed');
     expect(result.reasons[0]).toMatch(
-      /^clients have written since, so the members were only compared with each other: m\d has compacted revision/,
+      /^clients have written since the restore, so the members were only compared with each other: m\d has compacted the restored revision/,
     );
     expect(result.reasons[1]).toMatch(/^all 3 voters have the same data at revision/);
     expect(result.members.map((member) => member.asRecorded)).toEqual([undefined, undefined, undefined]);
   });
 
-  test('a fourth member is one too many', async () => {
+  test('a fourth member that is not in the record is reported', async () => {
     const [more] = await newSites(1, join(folder, 'fourth'));
     await cluster.grow({ ...more!, name: 'm4' });
     const { result } = await check(record, cluster);
     expect(result.outcome).toBe('differs');
-    expect(result.reasons.join('\n')).toContain('lists a member m4 that the record does not have');
+    expect(result.reasons.join('\n')).toContain('lists member m4, which is not in the restore record');
   });
 });
 
-test('a member that was built from other data is found, and named alone', async () => {
+test('only the member that was built from different data is reported', async () => {
   const sources = await Promise.all([startCluster({ minor: '3.5' }), startCluster({ minor: '3.5' })]);
   try {
-    // The same keys at the same revisions; one value is another one.
+    // Both clusters get the same key at the same revision, with different values.
     await sources[0].etcdctl(['put', 'key', 'value']);
     await sources[1].etcdctl(['put', 'key', 'other']);
     const [good, bad] = await Promise.all(sources.map((source, index) => snapshotOf(source, `data-${index}`)));
@@ -262,13 +262,13 @@ test('a member that was built from other data is found, and named alone', async 
     await using cluster = await startRestored({ minor: '3.5', sites, token: TOKEN });
     const { result } = await check(recordOf(good!, sites), cluster);
     expect(result.outcome).toBe('differs');
-    expect(result.reasons).toEqual([`m3 has the hash ${bad!.hash} at revision 2, ${good!.hash} was restored`]);
+    expect(result.reasons).toEqual([`m3 has hash ${bad!.hash} at revision 2, but the restored hash is ${good!.hash}`]);
   } finally {
     await Promise.all(sources.map((source) => source.stop()));
   }
 });
 
-test('keys that expire after the restore are no writes of clients, also for an etcd that no longer hashes the restored revision', async () => {
+test('keys that expire after the restore do not count as client writes, even if etcd no longer hashes the restored revision', async () => {
   const source = await startCluster({ minor: '3.4' });
   let snapshot: Snapshot;
   let lease = '';
@@ -286,19 +286,19 @@ test('keys that expire after the restore are no writes of clients, also for an e
   await etcdutl(snapshot, sites, sites[0]!);
   const record = recordOf(snapshot, sites, { keyCount: 3 });
   await using cluster = await startRestored({ minor: '3.4', sites, token: TOKEN });
-  // As etcd does when it expires.
+  // etcd revokes a lease in the same way when it expires.
   await cluster.etcdctl(['lease', 'revoke', lease]);
   const { result } = await check(record, cluster);
   expect(result).toMatchObject({
     outcome: 'restored',
-    reasons: [expect.stringMatching(/^only 2 keys have changed since, because their leases ended/)],
+    reasons: [expect.stringMatching(/^only 2 keys have changed since the restore, because their leases expired/)],
   });
   expect((await check({ ...record, keyCount: 4 }, cluster)).result.outcome).toBe('differs');
   await cluster.etcdctl(['put', 'written', 'x']);
   expect((await check(record, cluster)).result.reasons[0]).toMatch(/^clients have/);
 });
 
-describe('a cluster with users', () => {
+describe('a cluster with authentication', () => {
   let cluster: RestoredCluster;
   let record: RestoreRecord;
   const root = { user: 'root', password: 'root' };
@@ -314,22 +314,22 @@ describe('a cluster with users', () => {
   });
   afterAll(() => cluster?.stop());
 
-  test('is checked as root, by the password it had at the time of the backup', async () => {
+  test('is checked as root, with the password from the time of the backup', async () => {
     expect((await check(record, cluster)).result.outcome).toBe('restored');
   });
 
   test.each([
-    ['nobody', undefined, 'login-failed', /./],
+    ['no user', undefined, 'login-failed', /./],
     ['a wrong password', { user: 'root', password: 'new' }, 'login-failed', /./],
     ['a user without the root role', { user: 'reader', password: 'secret' }, 'permission-denied', /grant-role reader root/],
-  ] as const)('as %s it ends at once and says why', async (_who, login, code, hint) => {
+  ] as const)('with %s, the check fails immediately and reports why', async (_who, login, code, hint) => {
     const access = cluster.access(login === undefined ? { user: undefined } : { user: login.user, password: () => login.password });
     const started = performance.now();
     await expect(checkRestored({ record, access, signal, progress: () => {}, timeoutMs: 30_000 })).rejects.toMatchObject({
       code,
       hint: expect.stringMatching(hint) as string,
     });
-    // Looking for the record of whoever answers ends no later; Status itself needs a user, but no role.
+    // The search for the matching record fails just as fast. The Status call needs a user, but no role.
     if (code === 'login-failed')
       await expect(recordOfCluster({ records: [record], access, signal, progress: () => {}, timeoutMs: 30_000 })).rejects.toMatchObject({
         code,
@@ -338,7 +338,7 @@ describe('a cluster with users', () => {
   });
 });
 
-test('a cluster that wants client certificates', async () => {
+test('a cluster that requires client certificates can only be checked with one', async () => {
   const certificates = writeCertificates(folder, { clientCertRequired: true });
   const { caFile, certFile, keyFile, serverCertFile, serverKeyFile } = certificates.tls;
   await using source = await startCluster({ minor: '3.6' });
@@ -355,7 +355,7 @@ test('a cluster that wants client certificates', async () => {
   expect(await ask({ caFile, certFile, keyFile }, 30_000)).toMatchObject({ outcome: 'restored' });
   const without = await ask({ caFile }, 500);
   expect(without.outcome).toBe('waiting');
-  expect(without.reasons.join()).toMatch(/m1 \(\w+\) did not answer: .*no TLS connection .* client certificate/);
+  expect(without.reasons.join()).toMatch(/m1 \(\w+\) did not respond: .*TLS connection to .* failed: .* client certificate/);
 });
 
 async function leaderOf(cluster: RestoredCluster): Promise<string> {
@@ -363,7 +363,7 @@ async function leaderOf(cluster: RestoredCluster): Promise<string> {
   return leader.toString(16);
 }
 
-/** NOSPACE of one member, without its cause. */
+/** Raises a NOSPACE alarm for one member without filling its database. */
 async function raise(cluster: RestoredCluster, memberId: bigint): Promise<void> {
   await patiently(() => cluster.members[0]!.rpc.call('etcdserverpb.Maintenance/Alarm', encode([1, 1], [2, memberId], [3, 1])));
 }

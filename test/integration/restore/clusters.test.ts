@@ -1,7 +1,7 @@
 // @programs etcd etcd-3.5 etcd-3.6
 /**
- * Real clusters of every size and minor, from data directories that this program made. What is compared in the end is never only its own record: it is what the
- * members of the source cluster answered.
+ * Starts real clusters of every size and minor version on data directories that etcd-warden built. The result is
+ * compared with what the source members reported, not only with the restore record.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,11 +27,11 @@ beforeAll(() => {
 interface Source {
   readonly file: string;
   readonly revision: bigint;
-  /** What the source's member answered at the revision of the snapshot. */
+  /** The hash that the source member reported at the snapshot revision. */
   readonly hash: MemberHash;
 }
 
-/** A history with everything in it that etcd keeps: overwritten and deleted keys, a compaction in the middle of them, leases. */
+/** Takes a snapshot with every kind of history that etcd keeps: overwritten and deleted keys, a compaction between them, and leases. */
 async function history(minor: EtcdMinor, name: string): Promise<Source> {
   await using cluster = await startCluster({ minor });
   const ctl = cluster.etcdctl;
@@ -44,7 +44,7 @@ async function history(minor: EtcdMinor, name: string): Promise<Source> {
   await ctl(['del', 'leased']);
   const deletion = (await cluster.members[0]!.status()).revision;
   await ctl(['put', 'leased', 'again', `--lease=${lease}`]);
-  // Just at a deletion, where releases differ in what they keep (etcd #18274).
+  // Compact exactly at a deletion, where releases differ in what they keep (etcd #18274).
   await ctl(['compact', String(deletion)]);
   await cluster.fill({ keys: 60, valueBytes: 300, seed: 2 });
   return await snapshotOf(cluster, name);
@@ -60,7 +60,7 @@ async function snapshotOf(cluster: Saved, name: string, login?: { readonly user:
   return { file, revision: hash.currentRevision, hash };
 }
 
-/** @returns the outcome and why, so that a failure says it */
+/** @returns the outcome with its reasons, so that a failed assertion shows them */
 async function checked(
   record: RestoreRecord,
   cluster: RestoredCluster,
@@ -71,7 +71,7 @@ async function checked(
 
 const RESTORED = { outcome: 'restored', reasons: [] };
 
-/** Every member at the same revision, with the same data: also one that joined later. */
+/** Asserts that all members, including any that joined later, reach the same revision with the same data. */
 async function sameEverywhere(cluster: RestoredCluster): Promise<void> {
   let answers: MemberHash[] = [];
   await until(
@@ -97,7 +97,7 @@ async function useIt(cluster: RestoredCluster): Promise<void> {
 }
 
 async function restartAll(cluster: RestoredCluster): Promise<void> {
-  // As a machine that loses power does: a leader that is told to end first looks for another one, for seconds.
+  // Simulate a power loss. On a graceful stop, the leader would spend seconds trying to transfer leadership.
   await Promise.all(cluster.members.map((member) => member.kill()));
   await Promise.all(cluster.members.map((member) => member.restart({ wait: false })));
   await Promise.all(cluster.members.map((member) => member.waitHealthy()));
@@ -113,7 +113,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     source = await history(minor, `history-${minor}`);
   });
 
-  test('three members, each made by another builder, are one cluster with the data of the source; a fourth gets all of it; it lives on', async () => {
+  test('three members from different builders form one cluster with the source data, which replicates to a fourth member and keeps working', async () => {
     const sites = await newSites(3, join(folder, `three-${minor}`));
     const [first, second, third] = sites as [Site, Site, Site];
     const build = { file: source.file, minor, sites };
@@ -148,7 +148,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     expect(await valueOf(cluster, 'kept')).toBe('second');
   });
 
-  test('fault 73: raised revisions: old watches end with ErrCompacted, the next write is one above, and the check proves it', async () => {
+  test('after a revision bump, old watches fail with ErrCompacted, the next write gets the next revision, and the check passes', async () => {
     const sites = await newSites(1, join(folder, `raised-${minor}`));
     const { record } = await rebuild({ file: source.file, minor, sites, content: { bump: { by: 1_000_000n } } });
     const target = source.revision + 1_000_000n;
@@ -157,26 +157,27 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     expect(await checked(record, cluster)).toEqual(RESTORED);
     await expect(cluster.etcdctl(['watch', 'kept', `--rev=${source.revision}`])).rejects.toThrow(/required revision has been compacted/);
     expect(await valueOf(cluster, 'kept')).toBe('second');
-    // Nothing is there that was not there before.
+    // The bump has added no key.
     expect((await cluster.etcdctl(['get', '', '--from-key', '--keys-only'])).split('\n')[0]).toBe('/fill/00000000');
     await cluster.etcdctl(['put', 'next', 'x']);
     expect((await cluster.members[0]!.status()).revision).toBe(target + 1n);
-    // Now the recorded revision has to be asked for by its number, and it is the one at which the history was compacted: 3.4.27 and 3.5.10 were the first to answer.
+    // The check must now request the recorded revision by number. It is the compacted revision, which etcd only hashes
+    // since 3.4.27 and 3.5.10.
     expect(await checked(record, cluster)).toMatchObject(minor === '3.4' ? { outcome: 'inconclusive' } : RESTORED);
     await restartAll(cluster);
     expect((await cluster.members[0]!.status()).revision).toBe(target + 1n);
     if (minor !== '3.7') return;
-    // Half the time of this file would go into waiting for elections of two.
+    // Only one version grows, because waiting for two-member elections would take half the run time of this file.
     const [more] = await newSites(1, join(folder, 'raised-more'));
     await cluster.grow({ ...more!, name: 'm2' });
     await sameEverywhere(cluster);
   });
 });
 
-test('five members, prepared in one go', async () => {
+test('five members can be built in one run', async () => {
   const minor = '3.7';
   const file = join(folder, `history-${minor}.db`);
-  // The matrix above leaves it; alone, this test makes its own.
+  // The tests above create this file. If this test runs alone, it takes its own snapshot.
   const source = existsSync(file) ? { file } : await history(minor, 'five');
   const sites = await newSites(5, join(folder, `five-${minor}`));
   const { record, targets } = await rebuild({ file: source.file, minor, sites });
@@ -196,25 +197,25 @@ test('two attempts on the same addresses never talk to each other', async () => 
   const first = await rebuild({ file: source.file, minor: '3.5', sites });
   const second = await rebuild({ file: source.file, minor: '3.5', sites: again, attempt: 2 });
   expect(second.record.clusterId).not.toBe(first.record.clusterId);
-  // The operator forgot to clear the third machine: there the other attempt comes up.
+  // The operator forgot to clean the third host, so the other attempt starts there.
   const mixed = [...sites.slice(0, 2), again[2]!];
   await using cluster = await startRestored({ minor: '3.5', sites: mixed, token: first.record.token, wait: false });
   await Promise.all(cluster.members.slice(0, 2).map((member) => member.waitHealthy()));
   const stranger = cluster.members[2]!;
   await until(() => /cluster ID mismatch/.test(stranger.output() + cluster.members[0]!.output()), 'no member noticed the other cluster');
   await cluster.etcdctl(['put', 'only', 'here'], { endpoints: [sites[0]!.client] });
-  // Alone it has no quorum, so it never comes to serve clients; the others go on without it, and the check names it.
+  // The foreign member has no quorum, so it never serves clients. The other members continue without it, and the check names it.
   expect(stranger.output()).not.toContain('ready to serve client requests');
   const early = await checkRestored({ record: first.record, access: cluster.access(), signal, progress: () => {}, timeoutMs: 1_000 });
   expect(early.outcome).toBe('waiting');
-  expect(early.reasons.join()).toMatch(/m3 \(\w+\) did not answer/);
-  // The right directory in its place, and the three are one cluster.
+  expect(early.reasons.join()).toMatch(/m3 \(\w+\) did not respond/);
+  // With the correct data directory, the three members form one cluster.
   await stranger.kill();
   await using right = await startRestored({ minor: '3.5', sites: [sites[2]!], token: first.record.token, joining: sites });
   const access = cluster.access({ endpoints: [...sites.slice(0, 2).map(({ client }) => client), right.members[0]!.endpoint] });
   expect(await checkRestored({ record: first.record, access, signal, progress: () => {}, timeoutMs: 30_000 })).toMatchObject(RESTORED);
 });
-describe('what a source may hold besides keys', () => {
+describe('a source cluster with special contents', () => {
   const root = { user: 'root', password: 'root' };
 
   async function restoredFrom(
@@ -247,7 +248,7 @@ describe('what a source may hold besides keys', () => {
     expect((await cluster.members[0]!.status()).revision).toBe(2n);
   });
 
-  test('users, roles and a learner: users stay, the learner is none of the new members', async () => {
+  test('users, roles and a learner: the users are kept, and the learner is not a member of the new cluster', async () => {
     const { cluster, record } = await restoredFrom(
       { minor: '3.5', auth: true, learner: true },
       async (from) => {
@@ -265,7 +266,7 @@ describe('what a source may hold besides keys', () => {
     expect((await cluster.etcdctl(['member', 'list'])).trim().split('\n')).toHaveLength(1);
   });
 
-  test('an armed NOSPACE alarm is left behind: the restored cluster takes writes', async () => {
+  test('an active NOSPACE alarm is dropped, so the restored cluster accepts writes', async () => {
     const { cluster, record } = await restoredFrom({ minor: '3.7' }, async (from) => {
       await from.etcdctl(['put', 'kept', 'value']);
       await from.raiseAlarm('NOSPACE', from.members[0]!);
@@ -276,7 +277,7 @@ describe('what a source may hold besides keys', () => {
     expect(await cluster.etcdctl(['alarm', 'list'])).toBe('');
   });
 
-  test('regression: a lease that has expired by the time of the restore: its key is there at the revision promised, and goes when the lease ends anew', async () => {
+  test('a key whose lease expired before the restore exists at the restored revision, and is deleted when the lease expires again', async () => {
     const { source, cluster, record } = await restoredFrom({ minor: '3.6' }, async (from) => {
       await from.etcdctl(['put', 'stays', 'x']);
       const granted = async (seconds: string): Promise<string> =>
@@ -286,10 +287,10 @@ describe('what a source may hold besides keys', () => {
     });
     await using _ = cluster;
     expect(record.keyCount).toBe(3);
-    // Whether or not the lease has ended again by now: the recorded revision is still there to be asked for.
+    // The recorded revision can still be read, whether or not the lease has expired again by now.
     expect(await checked(record, cluster)).toEqual(RESTORED);
     expect((await cluster.etcdctl(['get', 'short', `--rev=${source.revision}`, '--print-value-only'])).trim()).toBe('x');
-    await until(async () => (await valueOf(cluster, 'short')) === '', 'the lease never ended', { everyMs: 200 });
+    await until(async () => (await valueOf(cluster, 'short')) === '', 'the lease never expired', { everyMs: 200 });
     expect(await valueOf(cluster, 'long')).toBe('x');
     expect(await cluster.etcdctl(['lease', 'list'])).toMatch(/found 1 leases/);
   });

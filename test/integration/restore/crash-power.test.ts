@@ -11,7 +11,10 @@ import type { BuildOrder, BuildReport } from './build-child.ts';
 
 const CHILD = join(import.meta.dirname, 'build-child.ts');
 const INITIAL_CLUSTER = 'm1=http://127.0.0.1:2380';
-/** As long as a new one is, with an end that a beginning of it does not have. */
+/**
+ * These names are as long as the name of a new WAL file. There are two, so that the start of the old WAL can be
+ * distinguished from its end.
+ */
 const OLD_LOGS = ['0000000000000007-0000000000000abc.wal', '0000000000000008-0000000000000def.wal'];
 
 let common: string;
@@ -25,7 +28,10 @@ beforeAll(async () => {
   return () => removeFolder(common);
 });
 
-/** What a member that has been running leaves, and a restore over it with the WAL in a directory of its own or inside. */
+/**
+ * Creates the files of a member that has run, and traces a restore over them. The WAL is in a separate directory or in
+ * the data directory.
+ */
 async function traced(walDir: boolean): Promise<{ root: string; disks: PoweredDisk[]; calls: Call[] }> {
   const base = temporaryFolder('restore-power');
   onTestFinished(() => removeFolder(base));
@@ -49,10 +55,10 @@ async function traced(walDir: boolean): Promise<{ root: string; disks: PoweredDi
 }
 
 describe.each([
-  ['inside', false, 'm1/member/wal/'],
-  ['in a directory of its own', true, 'logs/'],
-])('fault 72: the power is lost while a member is replaced whose WAL lies %s', (_, walDir, logs) => {
-  test('at any system call: etcd starts on all of the old or all of the new, or not at all, and nothing old is lost', async () => {
+  ['in the data directory', false, 'm1/member/wal/'],
+  ['in a separate directory', true, 'logs/'],
+])('a power loss while replacing a member whose WAL is %s', (_, walDir, logs) => {
+  test('at any system call, etcd starts on the complete old data, on the complete new data or not at all, and no old data is lost', async () => {
     const { root, disks, calls } = await traced(walDir);
     const newDatabase = readFileSync(join(root, 'm1/member/snap/db'));
     const cluster = newCluster(parseInitialCluster(INITIAL_CLUSTER), 'token');
@@ -68,22 +74,21 @@ describe.each([
       const isOld = database?.toString() === 'old database';
       if (logsHere.includes(WAL_FILE_NAME)) {
         const bytes = files.get(`${logs}${WAL_FILE_NAME}`);
-        if (bytes?.length !== WAL_FILE_BYTES || !bytes.subarray(0, newLog.length).equals(newLog)) return 'the new log is not whole';
+        if (bytes?.length !== WAL_FILE_BYTES || !bytes.subarray(0, newLog.length).equals(newLog)) return 'the new log is incomplete';
         if (logsHere.length > 1) return 'old and new logs';
         if (database?.equals(newDatabase) !== true) return 'the new log without its database';
         if (!files.has('m1/member/snap/0000000000000001-0000000000000001.snap')) return 'no .snap file';
-        return reported && found.includes('unfinished-restore.wal') ? 'reported, and unfinished' : undefined;
+        return reported && found.includes('unfinished-restore.wal') ? 'success was reported, but the restore is unfinished' : undefined;
       }
-      if (reported) return 'reported, and not there';
+      if (reported) return 'success was reported, but the new log is missing';
       if (logsHere.length > 0) {
-        // The end of the old log with the old database is right or refused; its beginning alone would be an older state.
+        // With the old database, etcd either handles the end of the old log correctly or rejects it. The start of the
+        // log alone would yield an older state.
         if (!isOld) return 'an old log without its database';
         return logsHere.at(-1) === OLD_LOGS.at(-1) ? undefined : 'the old log without its end';
       }
       if (database === undefined && !walDir) return undefined;
-      return found.includes('unfinished-restore.wal')
-        ? undefined
-        : 'a database without a log, or neither, and nothing that keeps etcd from starting';
+      return found.includes('unfinished-restore.wal') ? undefined : 'the log is missing, and nothing prevents etcd from starting';
     }
 
     function problemsOn(disk: PoweredDisk): { readonly problems: ReadonlySet<string>; readonly states: number } {
@@ -106,7 +111,7 @@ describe.each([
     const { problems, states } = problemsOn(disk);
     expect([...problems]).toEqual([]);
     expect(states).toBeGreaterThan(30);
-    // The same calls on a disk that is never told to keep bytes, or names: the check must find fault with both.
+    // Replay the same calls on disks that ignore file syncs or directory syncs. The check must find problems on both.
     expect(problemsOn(withoutFiles).problems.size).toBeGreaterThan(0);
     expect(problemsOn(withoutFolders).problems.size).toBeGreaterThan(0);
   });

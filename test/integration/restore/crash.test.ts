@@ -14,7 +14,7 @@ import { carryOut, type BuildOrder } from './build-child.ts';
 
 const CHILD = join(import.meta.dirname, 'build-child.ts');
 type Point = (typeof RESTORE_CRASH_POINTS)[number];
-/** Those that only a WAL directory of its own passes. */
+/** These crash points are only reached with a separate WAL directory. */
 const OF_TWO: ReadonlySet<Point> = new Set(['restore-wal-blocked', 'restore-old-wal-aside', 'restore-wal-put']);
 
 let common: string;
@@ -53,11 +53,11 @@ function crashAt(point: Point, what: BuildOrder): boolean {
     ETCD_WARDEN_CRASH_AT: point,
   };
   const { signal, status, stderr } = spawnSync(process.execPath, [CHILD, JSON.stringify(what)], { encoding: 'utf8', env: environment });
-  if (signal !== 'SIGKILL' && status !== 0) throw new Error(`the child ended with ${status}: ${stderr}`);
+  if (signal !== 'SIGKILL' && status !== 0) throw new Error(`the child exited with code ${status}: ${stderr}`);
   return signal === 'SIGKILL';
 }
 
-/** A directory as an etcd of before leaves it. */
+/** Creates the files that a previous etcd would have left. */
 function fillOld(dataDir: string, walDir?: string): void {
   mkdirSync(join(dataDir, 'member/snap'), { recursive: true });
   writeFileSync(join(dataDir, 'member/snap/db'), 'old');
@@ -68,7 +68,7 @@ function fillOld(dataDir: string, walDir?: string): void {
 }
 
 const namesIn = (path: string): string[] => (existsSync(path) ? readdirSync(path) : []);
-/** Every file anywhere that holds what the old etcd wrote. */
+/** Lists all files that contain data of the old etcd, wherever they are. */
 function oldFiles(): string[] {
   return readdirSync(folder, { recursive: true, encoding: 'utf8', withFileTypes: true })
     .filter((entry) => entry.isFile() && /^db$|\.wal$/.test(entry.name))
@@ -86,7 +86,7 @@ function isWhole(dataDir: string, walDir = join(dataDir, 'member/wal')): boolean
 
 describe('a restore that is killed', () => {
   test.each(RESTORE_CRASH_POINTS.filter((point) => !OF_TWO.has(point)))(
-    'at %s leaves the whole directory or none, the old one findable, and the next run clears up',
+    'at %s leaves a complete directory or none and keeps the old data, and the next run cleans up',
     async (point) => {
       const dataDir = join(folder, 'm1');
       fillOld(dataDir);
@@ -95,43 +95,46 @@ describe('a restore that is killed', () => {
       expect(oldFiles()).toHaveLength(3);
       const put = ['restore-data-put', 'restore-published'].includes(point);
       expect(isWhole(dataDir)).toBe(put);
-      // Not a byte of it lies where etcd would look before all of it does.
+      // No new data is in the data directory until all of it is.
       if (!put) expect(existsSync(dataDir) ? readFileSync(join(dataDir, 'member/snap/db'), 'utf8') : 'old').toBe('old');
       if (put) decodeRestoreRecord(readFileSync(`${dataDir}.restore.json`));
 
       expect(await carryOut(order())).toMatchObject({ ok: true });
       expect(isWhole(dataDir)).toBe(true);
-      // Its owner too is that of the old directory, even if that was away already.
+      // The permissions come from the old directory, even if it had already been moved aside.
       expect(statSync(dataDir).mode & 0o777).toBe(0o750);
       expect(oldFiles()).toHaveLength(3);
       expect(readdirSync(folder).filter((name) => name.startsWith('.'))).toEqual([]);
     },
   );
 
-  test.each(RESTORE_CRASH_POINTS)('at %s with a WAL directory of its own leaves a pair, or what etcd does not start on', async (point) => {
-    const [dataDir, walDir] = [join(folder, 'm1'), join(folder, 'logs/m1')];
-    fillOld(dataDir, walDir);
-    const what = order({ targets: [{ member: 'm1', dataDir, walDir }] });
-    expect(crashAt(point, what)).toBe(true);
-    expect(oldFiles()).toHaveLength(3);
-    const whole = isWhole(dataDir, walDir);
-    expect(whole).toBe(['restore-wal-put', 'restore-published'].includes(point));
-    const logs = namesIn(walDir).filter((name) => /^[0-9a-f]{16}-[0-9a-f]{16}\.wal$/.test(name));
-    const old = existsSync(dataDir) && readFileSync(join(dataDir, 'member/snap/db'), 'utf8') === 'old';
-    // Old with old, new with new; anything else has no log at all, and the file that keeps etcd from starting.
-    if (!whole && !(old && logs.length === 2)) {
-      expect(logs).toEqual([]);
-      expect(namesIn(walDir)).toContain('unfinished-restore.wal');
-    }
-    expect(await carryOut(what)).toMatchObject({ ok: true });
-    expect(isWhole(dataDir, walDir)).toBe(true);
-    expect(oldFiles()).toHaveLength(3);
-    expect(readdirSync(folder).filter((name) => name.startsWith('.'))).toEqual([]);
-    expect(readdirSync(join(folder, 'logs')).filter((name) => name.startsWith('.'))).toEqual([]);
-    expect(namesIn(walDir)).not.toContain('unfinished-restore.wal');
-  });
+  test.each(RESTORE_CRASH_POINTS)(
+    'at %s with a separate WAL directory leaves a matching database and WAL, or a state that etcd does not start on',
+    async (point) => {
+      const [dataDir, walDir] = [join(folder, 'm1'), join(folder, 'logs/m1')];
+      fillOld(dataDir, walDir);
+      const what = order({ targets: [{ member: 'm1', dataDir, walDir }] });
+      expect(crashAt(point, what)).toBe(true);
+      expect(oldFiles()).toHaveLength(3);
+      const whole = isWhole(dataDir, walDir);
+      expect(whole).toBe(['restore-wal-put', 'restore-published'].includes(point));
+      const logs = namesIn(walDir).filter((name) => /^[0-9a-f]{16}-[0-9a-f]{16}\.wal$/.test(name));
+      const old = existsSync(dataDir) && readFileSync(join(dataDir, 'member/snap/db'), 'utf8') === 'old';
+      // The database and the WAL are both old or both new. Otherwise there is no WAL, and a marker file prevents etcd from starting.
+      if (!whole && !(old && logs.length === 2)) {
+        expect(logs).toEqual([]);
+        expect(namesIn(walDir)).toContain('unfinished-restore.wal');
+      }
+      expect(await carryOut(what)).toMatchObject({ ok: true });
+      expect(isWhole(dataDir, walDir)).toBe(true);
+      expect(oldFiles()).toHaveLength(3);
+      expect(readdirSync(folder).filter((name) => name.startsWith('.'))).toEqual([]);
+      expect(readdirSync(join(folder, 'logs')).filter((name) => name.startsWith('.'))).toEqual([]);
+      expect(namesIn(walDir)).not.toContain('unfinished-restore.wal');
+    },
+  );
 
-  test('the next run needs no --replace where nothing was there before', async () => {
+  test('needs no --replace on the next run if the directories did not exist before', async () => {
     const what = order({ replace: false, targets: [{ member: 'm1', dataDir: join(folder, 'm1'), walDir: join(folder, 'wal') }] });
     for (const point of ['restore-wal-blocked', 'restore-data-put'] as const) {
       expect(crashAt(point, what)).toBe(true);
@@ -141,12 +144,12 @@ describe('a restore that is killed', () => {
     expect(readdirSync(join(folder, 'wal'))).toEqual(['0000000000000000-0000000000000000.wal']);
   });
 
-  test('of two members on one machine both or none are there before the first is put in its place', async () => {
+  test('has built both members on a host before it moves the first into place', async () => {
     const targets = ['m1', 'm2'].map((member) => ({ member, dataDir: join(folder, member) }));
     expect(crashAt('restore-built', order({ targets }))).toBe(true);
     expect(targets.map(({ dataDir }) => existsSync(dataDir))).toEqual([false, false]);
     expect(crashAt('restore-data-put', order({ targets }))).toBe(true);
-    // The second lies complete beside its place; the next run builds both anew all the same.
+    // The second member is complete in its staging directory. The next run still rebuilds both.
     expect(targets.map(({ dataDir }) => isWhole(dataDir))).toEqual([true, false]);
     expect(await carryOut(order({ targets }))).toMatchObject({
       ok: true,
@@ -157,7 +160,7 @@ describe('a restore that is killed', () => {
 });
 
 describe.each(minorsUnderTest())('etcd %s', (minor) => {
-  test('ends at once on either half of a pair, and starts on both', async () => {
+  test('exits immediately on a half-finished restore, and starts once both database and WAL are in place', async () => {
     const [site] = await newSites(1, folder);
     const walDir = join(folder, 'log');
     const initialCluster = `m1=${site!.peer}`;
@@ -186,7 +189,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     expect(readdirSync(walDir)).toEqual(['unfinished-restore.wal']);
 
     expect(await carryOut(what)).toMatchObject({ ok: true, kept: [] });
-    // Also with what keeps it from starting still there, as between the last two steps.
+    // etcd also starts if the marker file is still there, as it is between the last two steps.
     writeFileSync(join(walDir, 'unfinished-restore.wal'), '{}');
     await using restored = await startRestored({ minor, sites: [site!], token: 'token', flags: [`--wal-dir=${walDir}`] });
     expect(await restored.etcdctl(['get', 'kept', '--print-value-only'])).toBe('as it was\n');

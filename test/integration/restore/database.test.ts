@@ -1,5 +1,5 @@
 // @programs bbolt etcd etcd-3.5 etcd-3.6
-/** Databases built from snapshots of real members, held against what etcd and its tools say of them, on every minor version. */
+/** Builds databases from snapshots of real members, and compares them with what etcd and its tools report, on every minor version. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -26,7 +26,7 @@ interface Taken {
   readonly path: string;
   readonly revision: bigint;
   readonly compactRevision: bigint;
-  /** Where a key was put that its lease took away later. */
+  /** The revision at which a key was put whose lease was later revoked. */
   readonly whileLeased: bigint;
 }
 
@@ -39,7 +39,7 @@ function snapshotOf(minor: EtcdMinor, keys: 'plain' | 'kubernetes'): Promise<Tak
   return taken;
 }
 
-/** History, leases, deletions, a compaction, keys of an API server, and at last no space. */
+/** Takes a snapshot with history, leases, deletions, a compaction, optional Kubernetes keys, and a NOSPACE alarm. */
 async function takeSnapshot(minor: EtcdMinor, keys: 'plain' | 'kubernetes'): Promise<Taken> {
   await using cluster = await startCluster({ minor });
   const member = cluster.members[0]!;
@@ -107,7 +107,7 @@ async function restored(
 }
 let count = 0;
 
-/** What our own strict check, bbolt's and etcd's tool say of it before anything has started on it. */
+/** Checks the database with our strict check, bbolt and etcdutl before etcd has started on it. */
 async function checkFile(path: string, built: BuiltDatabase, ids: readonly bigint[]): Promise<void> {
   const file = await openFile(path);
   try {
@@ -120,7 +120,7 @@ async function checkFile(path: string, built: BuiltDatabase, ids: readonly bigin
     await file.close();
   }
   expect(await run(program('bbolt'), ['check', path])).toContain('OK');
-  // etcdutl wants a snapshot with its trailer, and takes a copy of the database for one that lost it.
+  // etcdutl expects a snapshot with its trailer, and treats a copy of the database as a snapshot that has lost it.
   const status = JSON.parse(await run(program('etcdutl', '3.6'), ['snapshot', 'status', path, '-w', 'json'])) as { revision: number };
   const lastRecord = built.raisedFrom ?? built.revision;
   expect(BigInt(status.revision)).toBeLessThanOrEqual(lastRecord);
@@ -141,7 +141,7 @@ async function put(cluster: RestoredCluster, key: string): Promise<bigint> {
   return BigInt(/"revision":(\d+)/.exec(await cluster.etcdctl(['put', key, 'value', '-w', 'json']))![1]!);
 }
 
-/** It answers what was computed, and takes writes. */
+/** Asserts that etcd reports the computed revisions, hash and key count, and has no alarm that would block writes. */
 async function expectAnswers({ built, cluster }: Started): Promise<void> {
   const { revision, compactRevision, hash } = built;
   expect(await hashOf(cluster)).toEqual({ revision, compactRevision, hash });
@@ -149,7 +149,7 @@ async function expectAnswers({ built, cluster }: Started): Promise<void> {
   expect(await cluster.etcdctl(['alarm', 'list'])).toBe('');
 }
 
-/** It lives on as well: compacted, defragmented and started again. */
+/** Also asserts that etcd keeps working after a write, a compaction, a defragmentation and a restart. */
 async function expectServes(started: Started): Promise<void> {
   const { built, cluster } = started;
   const { revision } = built;
@@ -164,14 +164,14 @@ async function expectServes(started: Started): Promise<void> {
   expect(await keyCount(cluster)).toBe(built.keyCount + 1);
 }
 
-describe.each(minorsUnderTest())('etcd %s starts on a database that was built, and answers what was computed of it', (minor) => {
+describe.each(minorsUnderTest())('etcd %s starts on a built database and reports the computed values', (minor) => {
   let taken: Taken;
   let kubernetes: Taken;
   beforeAll(async () => {
     [taken, kubernetes] = await Promise.all([snapshotOf(minor, 'plain'), snapshotOf(minor, 'kubernetes')]);
   });
 
-  test('copied: everything is there but the alarm', async () => {
+  test('a copy contains everything except the alarm', async () => {
     await using started = await restored(minor, taken.path, { ...WHOLE, bump: 'auto' });
     const { built } = started;
     expect(built).toMatchObject({
@@ -186,7 +186,7 @@ describe.each(minorsUnderTest())('etcd %s starts on a database that was built, a
     await expectServes(started);
   });
 
-  test('fault 73: keys of an API server have their revisions raised, and a watch from before is told that its revisions are gone', async () => {
+  test('revisions are bumped for Kubernetes keys, and an earlier watch fails with a compaction error', async () => {
     await using started = await restored(minor, kubernetes.path, { ...WHOLE, bump: 'auto' });
     const { built, cluster } = started;
     const target = kubernetes.revision + 1_000_000_000n;
@@ -200,19 +200,19 @@ describe.each(minorsUnderTest())('etcd %s starts on a database that was built, a
     await expectServes(started);
   });
 
-  test('raised by little: what is superseded is gone', async () => {
+  test('a small bump removes superseded revisions', async () => {
     await using started = await restored(minor, taken.path, { ...WHOLE, bump: { by: 7n } });
     expect(started.built).toMatchObject({ revision: taken.revision + 7n, compactRevision: taken.revision + 7n });
     await expectAnswers(started);
   });
 
-  test('written anew, dense: the same as the copy', async () => {
+  test('a defragmented database has the same data as a copy', async () => {
     await using started = await restored(minor, taken.path, { ...WHOLE, defragmented: true });
     expect(started.built).toMatchObject({ revision: taken.revision, compactRevision: taken.compactRevision });
     await expectAnswers(started);
   });
 
-  test('only some of the keys: the revision is kept, and history is gone', async () => {
+  test('a restore of some keys keeps the revision and drops the history', async () => {
     const content = { ...WHOLE, only: [Buffer.from('/other/'), Buffer.from('/leased/')], without: [Buffer.from('/other/0000001')] };
     await using started = await restored(minor, taken.path, content);
     expect(started.built).toMatchObject({ revision: taken.revision, compactRevision: taken.revision, keyCount: 200 - 1 - 10 + 1 });
@@ -221,7 +221,7 @@ describe.each(minorsUnderTest())('etcd %s starts on a database that was built, a
     await expectServes(started);
   });
 
-  test('an older revision: what came later is gone, and a key whose lease is gone stays for ever', async () => {
+  test('a restore of an older revision drops later changes, and a key whose lease is gone never expires', async () => {
     await using started = await restored(minor, taken.path, { ...WHOLE, revision: taken.whileLeased });
     expect(started.built).toMatchObject({ revision: taken.whileLeased, compactRevision: taken.compactRevision, orphanedLeases: 1 });
     expect(await started.cluster.etcdctl(['get', '/leased/gone', '--print-value-only'])).toContain('y');
@@ -229,7 +229,7 @@ describe.each(minorsUnderTest())('etcd %s starts on a database that was built, a
     await expectAnswers(started);
   });
 
-  test('an older revision that is raised', async () => {
+  test('an older revision can be bumped', async () => {
     await using started = await restored(minor, kubernetes.path, { ...WHOLE, revision: kubernetes.whileLeased, bump: 'auto' });
     expect(started.built).toMatchObject({ revision: kubernetes.whileLeased + 1_000_000_000n, raisedFrom: kubernetes.whileLeased });
     await expectAnswers(started);
@@ -243,7 +243,7 @@ test('an encrypted snapshot of 3.5 starts on 3.6', async () => {
   await expectServes(started);
 });
 
-test('a backup of a cluster whose revisions were raised can be proved before its first compaction', async () => {
+test('a backup of a cluster with bumped revisions can be proved before its first compaction', async () => {
   const { path } = await snapshotOf('3.6', 'kubernetes');
   await using started = await restored('3.6', path, { ...WHOLE, bump: 'auto' });
   for (const key of ['/registry/pods/00000001', '/other/00000002', '/new']) await put(started.cluster, key);
@@ -258,37 +258,40 @@ test('a backup of a cluster whose revisions were raised can be proved before its
   expect(built.keyCount).toBe(await keyCount(started.cluster));
 });
 
-test.each(minorsUnderTest())("what the tool of %s built is measured, and has the new cluster's members alone", async (minor) => {
-  const { path } = await snapshotOf(minor, 'plain');
-  const dataDir = join(folder, `tool-${minor}`);
-  const members = 'm1=http://127.0.0.1:2380,m2=http://127.0.0.1:2480';
-  const args = [
-    '--name=m1',
-    `--initial-cluster=${members}`,
-    '--initial-cluster-token=tool',
-    '--initial-advertise-peer-urls=http://127.0.0.1:2380',
-  ];
-  const tool = minor === '3.4' ? program('etcdctl', minor) : program('etcdutl', minor);
-  await run(tool, ['snapshot', 'restore', path, `--data-dir=${dataDir}`, ...args], { env: { ...process.env, ETCDCTL_API: '3' } });
-  const cluster = newCluster(parseInitialCluster(members), 'tool');
-  const database = join(dataDir, 'member/snap/db');
-  const measured = await measureDatabase(database, cluster, restoreContext());
-  const file = await openFile(database);
-  const db = await openBolt(file);
-  expect((await membersOf(db)).members.map(({ id, name }) => ({ id, name }))).toEqual(
-    cluster.members.map(({ id, name }) => ({ id, name })).toSorted((a, b) => (a.id.toString(16) < b.id.toString(16) ? -1 : 1)),
-  );
-  expect((await readHead(db)).alarms).toEqual([]);
-  await file.close();
-  const native = await buildDataDir({
-    source: snapshotSource(readFileSync(path)),
-    dataDir: `${dataDir}-native`,
-    member: 'm1',
-    cluster,
-    minor,
-    content: WHOLE,
-  });
-  const { revision, compactRevision, hash, keyCount: keys, kubernetes } = native;
-  expect(measured).toMatchObject({ revision, compactRevision, hash, keyCount: keys, kubernetes });
-  expect(await run(program('bbolt'), ['check', database])).toContain('OK');
-});
+test.each(minorsUnderTest())(
+  'a database built by the etcd %s tool is measured correctly, and has only the members of the new cluster',
+  async (minor) => {
+    const { path } = await snapshotOf(minor, 'plain');
+    const dataDir = join(folder, `tool-${minor}`);
+    const members = 'm1=http://127.0.0.1:2380,m2=http://127.0.0.1:2480';
+    const args = [
+      '--name=m1',
+      `--initial-cluster=${members}`,
+      '--initial-cluster-token=tool',
+      '--initial-advertise-peer-urls=http://127.0.0.1:2380',
+    ];
+    const tool = minor === '3.4' ? program('etcdctl', minor) : program('etcdutl', minor);
+    await run(tool, ['snapshot', 'restore', path, `--data-dir=${dataDir}`, ...args], { env: { ...process.env, ETCDCTL_API: '3' } });
+    const cluster = newCluster(parseInitialCluster(members), 'tool');
+    const database = join(dataDir, 'member/snap/db');
+    const measured = await measureDatabase(database, cluster, restoreContext());
+    const file = await openFile(database);
+    const db = await openBolt(file);
+    expect((await membersOf(db)).members.map(({ id, name }) => ({ id, name }))).toEqual(
+      cluster.members.map(({ id, name }) => ({ id, name })).toSorted((a, b) => (a.id.toString(16) < b.id.toString(16) ? -1 : 1)),
+    );
+    expect((await readHead(db)).alarms).toEqual([]);
+    await file.close();
+    const native = await buildDataDir({
+      source: snapshotSource(readFileSync(path)),
+      dataDir: `${dataDir}-native`,
+      member: 'm1',
+      cluster,
+      minor,
+      content: WHOLE,
+    });
+    const { revision, compactRevision, hash, keyCount: keys, kubernetes } = native;
+    expect(measured).toMatchObject({ revision, compactRevision, hash, keyCount: keys, kubernetes });
+    expect(await run(program('bbolt'), ['check', database])).toContain('OK');
+  },
+);

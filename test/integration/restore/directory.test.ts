@@ -33,7 +33,7 @@ let snapshot: string;
 let cluster: Cluster;
 beforeAll(async () => {
   common = temporaryFolder('restore-directory');
-  chmodSync(common, 0o755); // for the test that is another user
+  chmodSync(common, 0o755); // One test runs as a different user.
   snapshot = join(common, 'snapshot.db');
   cluster = await startCluster({ minor: '3.6', members: 1 });
   await cluster.fill({ keys: 300, valueBytes: 1000, seed: 1 });
@@ -63,12 +63,12 @@ function order(changes: Partial<BuildOrder> = {}): BuildOrder {
   };
 }
 
-/** Runs the order in a process of its own that is started by the command. */
+/** Runs the build in a child process that is started through `command`. */
 function carryOutBy(command: readonly string[], what: BuildOrder, options: { readonly uid?: number } = {}): BuildReport {
   const [program, ...args] = [...command, process.execPath, CHILD, JSON.stringify(what)];
   const { stdout, stderr, status } = spawnSync(program, args, { encoding: 'utf8', timeout: 60_000, ...options });
   const report = stdout.split('\n').find((line) => line.startsWith('{'));
-  if (report === undefined) throw new Error(`it ended with ${status}: ${stderr}`);
+  if (report === undefined) throw new Error(`the child exited with code ${status}: ${stderr}`);
   return JSON.parse(report) as BuildReport;
 }
 
@@ -77,44 +77,44 @@ function fillOld(dataDir: string): void {
   writeFileSync(join(dataDir, 'member/wal', WAL), 'old');
 }
 
-describe('fault 72: the directory of an etcd that runs', () => {
-  test('is in use, also when it is to be replaced, and says who uses it', async () => {
+describe('the data directory of a running etcd', () => {
+  test('is refused as in use, even with --replace, and the error names the process', async () => {
     const { dataDir, pid } = cluster.members[0]!;
     for (const replace of [false, true]) {
       expect(await carryOut(order({ replace, targets: [{ member: 'm1', dataDir }] }))).toMatchObject({
         ok: false,
         code: 'refused',
         message: expect.stringMatching(new RegExp(`^${dataDir} is in use: process ${pid} \\(etcd\\) has .* open$`)),
-        hint: 'stop the etcd of m1 first',
+        hint: 'stop etcd on m1 first',
       });
     }
     expect(readdirSync(dirname(dataDir)).filter((name) => name.includes('restore'))).toEqual([]);
   });
 
-  test('names its process also where only its log is looked at, whose locks name none', async () => {
+  test('is traced to its process even if only the WAL is checked, whose locks name no process', async () => {
     const { dataDir, pid } = cluster.members[0]!;
     const found = await findProcessUsing([join(dataDir, 'member/wal')], AbortSignal.timeout(30_000));
     expect(found).toMatch(new RegExp(`^process ${pid} \\(etcd\\) has ${dataDir}/member/wal/.* open$`));
   });
 
-  test.runIf(canMount)('is in use also where none of its processes can be seen', () => {
+  test.runIf(canMount)('is detected as in use even if the etcd process is not visible', () => {
     const { dataDir } = cluster.members[0]!;
     const elsewhere = ['unshare', '-rpf', '--mount-proc'];
     expect(carryOutBy(elsewhere, order({ replace: true, targets: [{ member: 'm1', dataDir }] }))).toMatchObject({
       code: 'refused',
-      message: expect.stringMatching(/is in use: a process (that \/proc does not show )?holds (a|the) lock on .*/),
+      message: expect.stringMatching(/is in use: a process (that is not visible in \/proc )?holds (a|the) lock on .*/),
     });
   });
 
-  test('is refused to a member that the cluster does not have, and to one twice', async () => {
+  test('is not built for an unknown member, for the same member twice, or for no member', async () => {
     const [one, two] = [at('a'), at('b')];
     expect(await carryOut(order({ targets: [{ member: 'm4', dataDir: one }] }))).toMatchObject({
       code: 'usage',
       message: 'the initial cluster has no member "m4"',
-      hint: 'it has m1, m3, m2',
+      hint: 'its members are m1, m3, m2',
     });
     const twice = [one, two].map((dataDir) => ({ member: 'm1', dataDir }));
-    expect(await carryOut(order({ targets: twice }))).toMatchObject({ code: 'usage', message: 'member m1 was named twice' });
+    expect(await carryOut(order({ targets: twice }))).toMatchObject({ code: 'usage', message: 'member m1 was specified twice' });
     expect(await carryOut(order({ targets: [] }))).toMatchObject({ code: 'usage' });
     expect(readdirSync(folder)).toEqual([]);
   });
@@ -127,7 +127,7 @@ describe('members that are built', () => {
     expect(readdirSync(at('m1')).sort()).toEqual(['lost+found', 'member']);
   });
 
-  test('on one machine come of one read, differ in their logs alone, and have their records', async () => {
+  test('on one host share one read of the source, differ only in their WALs, and each have a restore record', async () => {
     let reads = 0;
     const request = requestOf(order({ targets: ['m1', 'm2', 'm3'].map((member) => ({ member, dataDir: at(member) })) }));
     const source = snapshotSource(readFileSync(snapshot), { onBlock: (offset) => (reads += offset === 0 ? 1 : 0) });
@@ -144,7 +144,7 @@ describe('members that are built', () => {
     expect(readdirSync(folder).sort()).toEqual(['m1', 'm1.restore.json', 'm2', 'm2.restore.json', 'm3', 'm3.restore.json']);
   });
 
-  test('have files and folders that are theirs alone, and logs that take no room yet', async () => {
+  test('have files and directories that only the owner can access, and sparse WAL files', async () => {
     expect(await carryOut(order())).toMatchObject({ ok: true });
     const modes = readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => {
       const { mode } = statSync(at(name));
@@ -164,7 +164,7 @@ describe('members that are built', () => {
     expect(statSync(at('m1/member/wal', WAL)).blocks * 512).toBeLessThan(2 ** 20);
   });
 
-  test('keep what they replace, with its record and the mode of the directory', async () => {
+  test('keep the data that they replace, its record, and the mode of the directory', async () => {
     const now = new Date('2026-11-23T12:34:56.789Z');
     fillOld(at('m1'));
     chmodSync(at('m1'), 0o750);
@@ -175,12 +175,12 @@ describe('members that are built', () => {
     expect(readFileSync(join(kept, 'member/wal', WAL), 'utf8')).toBe('old');
     expect(readFileSync(`${kept}.restore.json`, 'utf8')).toBe('old record');
     expect(statSync(at('m1')).mode & 0o777).toBe(0o750);
-    // Another one within the same second.
+    // Restore again within the same second.
     const again = await buildMembers(requestOf(order({ replace: true })), { ...restoreContext(), now: () => now });
     expect(again.targets[0]!.kept).toEqual([`${kept}-2`]);
   });
 
-  test('have their WAL where they are told: elsewhere, in the data directory, and both replaced', async () => {
+  test('have their WAL at the specified path, outside or inside the data directory, and both can be replaced', async () => {
     const targets = [
       { member: 'm1', dataDir: at('m1'), walDir: at('logs') },
       { member: 'm2', dataDir: at('m2'), walDir: at('m2/wal') },
@@ -201,7 +201,7 @@ describe('members that are built', () => {
     expect(readdirSync(at('logs'))).toEqual([WAL]);
   });
 
-  test('are all put back as they were when the last of them finds its place taken', async () => {
+  test('are all rolled back if the directory of the last member has been filled in the meantime', async () => {
     const request = requestOf(
       order({
         replace: true,
@@ -216,7 +216,7 @@ describe('members that are built', () => {
     writeFileSync(at('logs', WAL), 'old log');
     let calls = 0;
     const taken = (): Date => {
-      // Between the last look and the first rename, as an etcd that somebody starts.
+      // Simulate an etcd that is started between the last check and the first rename.
       calls += 1;
       if (calls === 2) fillOld(at('m2'));
       return new Date();
@@ -231,7 +231,7 @@ describe('members that are built', () => {
     expect(readFileSync(at('logs', WAL), 'utf8')).toBe('old log');
   });
 
-  test('do not move an etcd away that was started while they were built', async () => {
+  test('do not move the data of an etcd that was started during the build', async () => {
     fillOld(at('m1'));
     const request = requestOf(order({ replace: true, targets: [{ member: 'm1', dataDir: at('m1') }] }));
     let user: ChildProcess | undefined;
@@ -257,7 +257,7 @@ describe('members that are built', () => {
     expect(readdirSync(folder).sort()).toEqual(['m1', 'm2']);
   });
 
-  test('are gone without a trace when the source fails midway, or the restore is stopped', async () => {
+  test('leave nothing behind if the source fails midway or the restore is aborted', async () => {
     const bytes = readFileSync(snapshot);
     const bad = snapshotSource(bytes, {
       onBlock: (offset) => {
@@ -274,16 +274,16 @@ describe('members that are built', () => {
 
 describe('a disk', () => {
   test.each([
-    ['in the database', 100],
-    ['in the log', 2_000],
-  ])('that is full %s leaves nothing behind', (_, kibibytes) => {
-    // A limit on the length of files is the full disk that a check before cannot see. In units of 512 bytes in POSIX shells.
+    ['while the database is written', 100],
+    ['while the WAL is written', 2_000],
+  ])('that fills up %s is left clean', (_, kibibytes) => {
+    // A file size limit simulates a full disk that the free space check cannot detect. POSIX shells count it in units of 512 bytes.
     const limited = ['sh', '-c', `ulimit -f ${2 * kibibytes} && exec "$@"`, 'sh'];
     expect(carryOutBy(limited, order())).toMatchObject({ ok: false, code: 'disk-full' });
     expect(readdirSync(folder)).toEqual([]);
   });
 
-  test.runIf(canMount)('that is too small is refused before anything is written, and said what would fit', () => {
+  test.runIf(canMount)('that is too small is refused before anything is written, and the hint shows the space needed', () => {
     mkdirSync(at('disk'));
     const mounted = [
       'unshare',
@@ -297,26 +297,27 @@ describe('a disk', () => {
     expect(report).toMatchObject({
       ok: false,
       code: 'disk-full',
-      message: expect.stringMatching(/is too small: \d+ bytes are free, \d+ are needed/),
+      message: expect.stringMatching(/^not enough disk space in .*: \d+ bytes are free, \d+ are needed/),
     });
-    expect(report.ok ? '' : report.hint).toMatch(/for the database of m1, 64000000 for the WAL of m1; free \d+ bytes/);
+    expect(report.ok ? '' : report.hint).toMatch(/for the database of m1, 64000000 for the WAL of m1; free up \d+ bytes/);
   });
 
-  test.runIf(canMount)('that has no room for the file that etcdutl reads is restored to without it', () => {
+  test.runIf(canMount)('that has no space for the snapshot file that etcdutl reads is restored with the native builder', () => {
     mkdirSync(at('disk'));
-    // The log is sparse, but counted: 64 MB and 1 MiB, the database, and not as much again.
+    // The WAL is sparse, but counts in full. There is space for 64 MB, 1 MiB and the database, but not for a second
+    // copy of the database.
     const size = 64_000_000 + 2 ** 20 + Math.ceil(1.5 * statSync(snapshot).size);
     const mounted = ['unshare', '-rm', 'sh', '-c', `mount -t tmpfs -o size=${size} tmpfs ${at('disk')} && "$@"`, 'sh'];
     const asked = { etcdutl: program('etcdutl', '3.6'), targets: [{ member: 'm1', dataDir: at('disk/m1') }] };
     expect(carryOutBy(mounted, order({ ...asked, builder: 'auto' }))).toMatchObject({
       ok: true,
       builder: 'native',
-      reason: 'the disk has no room for the plain file that etcdutl reads',
+      reason: 'not enough disk space for the plain snapshot file that etcdutl reads',
     });
     expect(carryOutBy(mounted, order({ ...asked, builder: 'etcdutl' }))).toMatchObject({ ok: false, code: 'disk-full' });
   });
 
-  test.runIf(canMount)('that is mounted in the old data is not moved with it, or the old log would be back after the next boot', () => {
+  test.runIf(canMount)('that is mounted inside the old data is refused, because the old WAL would reappear after the next boot', () => {
     mkdirSync(at('data/member/wal'), { recursive: true });
     const mounted = ['unshare', '-rm', 'sh', '-c', `mount -t tmpfs tmpfs ${at('data/member/wal')} && "$@"`, 'sh'];
     expect(carryOutBy(mounted, order({ replace: true, targets: [{ member: 'm1', dataDir: at('data') }] }))).toMatchObject({
@@ -326,7 +327,7 @@ describe('a disk', () => {
     });
   });
 
-  test.runIf(canMount)('that is the data directory itself, and another one the WAL directory, are filled inside', () => {
+  test.runIf(canMount)('that is mounted at the data directory or the WAL directory is restored in place', () => {
     for (const name of ['data', 'logs']) mkdirSync(at(name));
     const what = order({ targets: [{ member: 'm1', dataDir: at('data'), walDir: at('logs') }] });
     const replace = JSON.stringify({ ...what, replace: true });
@@ -365,7 +366,7 @@ describe('a disk', () => {
 });
 
 describe.runIf(isRoot)('the owner', () => {
-  test('is the one of what is replaced, else of the folder around, or whoever is named', async () => {
+  test('is that of the replaced directory, else that of the parent directory, unless one is specified', async () => {
     fillOld(at('m1'));
     chownSync(at('m1'), 1234, 2345);
     expect(await carryOut(order({ replace: true }))).toMatchObject({ ok: true });
@@ -381,20 +382,20 @@ describe.runIf(isRoot)('the owner', () => {
     expect(['m1', 'm2', 'logs', 'm3'].map(owners)).toEqual([['1234:2345'], ['3456:4567'], ['3456:4567'], ['11:22']]);
   });
 
-  test('who is not root is refused what he may not give away, or may not write to', () => {
+  test('is refused if a non-root user cannot write to the parent directory or change file ownership', () => {
     chmodSync(folder, 0o755);
     const nobody = { uid: 65_534 };
     const theirs = order({ targets: [{ member: 'm1', dataDir: at('m1') }] });
     expect(carryOutBy([], theirs, nobody)).toMatchObject({
       code: 'refused',
-      message: `cannot create ${at('m1')}: user 65534, who runs this, may not write to ${folder}`,
+      message: `cannot create ${at('m1')}: the current user (65534) has no write permission for ${folder}`,
     });
     mkdirSync(at('open'));
     chmodSync(at('open'), 0o777);
     const away = order({ owner: { uid: 1, gid: 1 }, targets: [{ member: 'm1', dataDir: at('open/m1') }] });
     expect(carryOutBy([], away, nobody)).toMatchObject({
       code: 'refused',
-      message: `${at('open/m1')} must belong to user 1 and group 1, but user 65534, who runs this, may not give files away`,
+      message: `${at('open/m1')} must belong to user 1 and group 1, but the current user (65534) is not permitted to change file ownership`,
     });
   });
 });

@@ -1,5 +1,5 @@
 // @programs age etcd etcd-3.5 etcd-3.6 versitygw zstd
-/** Restores rehearsed for real: a scratch etcd of each minor is started on what was restored, asked, and gone afterwards. */
+/** Tests real drills: a scratch etcd of each minor version is started on the restored data, queried, and removed. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -27,7 +27,7 @@ beforeEach(() => {
   return () => removeFolder(folder);
 });
 
-/** The clusters of the tests lie in memory too, so the disk is always shared. */
+/** The test clusters are on the same in-memory file system, so the disk is always shared. */
 function drilled(of: Product, request: Partial<DrillRequest> = {}, changes: Partial<JobContext> = {}): Promise<readonly DrillLine[]> {
   return drill({ cluster: 'main', ...request }, of.context(changes));
 }
@@ -39,7 +39,7 @@ function withDrill(cluster: Cluster, options: Readonly<Record<string, unknown>>,
 const left = (of: Product): string[] =>
   existsSync(join(of.config.stateDir, 'drill')) ? readdirSync(join(of.config.stateDir, 'drill')) : [];
 
-/** Puts, deletes, a lease, a compaction, and more of both. */
+/** Writes a history of puts, a deletion and a compaction. */
 async function live(cluster: Cluster): Promise<void> {
   await cluster.fill({ keys: 300, valueBytes: 500, seed: 6 });
   const { header } = JSON.parse(await cluster.etcdctl(['put', 'again', '1', '-w', 'json'])) as { header: { revision: number } };
@@ -50,7 +50,7 @@ async function live(cluster: Cluster): Promise<void> {
 }
 
 test.each(minorsUnderTest())(
-  'fault 74: a backup of etcd %s is served by a scratch etcd, equal in hash, count and values, of which nothing is left',
+  'a scratch etcd serves a backup of etcd %s with the same hash, key count and values, and nothing is left behind',
   async (minor) => {
     const cluster = await startCluster({ minor, members: 1 });
     let of: Product;
@@ -91,7 +91,7 @@ test.each(minorsUnderTest())(
 );
 
 test.each(['3.4', '3.7'] as const)(
-  'authentication that is on in a backup of etcd %s does not keep the drill out, nor is it switched off',
+  'a drill works on a backup of etcd %s that has authentication enabled, without disabling it',
   async (minor) => {
     const cluster = await startCluster({ minor, members: 1, auth: true });
     let of: Product;
@@ -109,7 +109,7 @@ test.each(['3.4', '3.7'] as const)(
 );
 
 test.each(['3.4', '3.6'] as const)(
-  'revisions are raised for Kubernetes on etcd %s, as a restore would, and values are compared all the same',
+  'on etcd %s, revisions are bumped for Kubernetes as in a restore, and values are still compared',
   async (minor) => {
     const cluster = await startCluster({ minor, members: 1 });
     let of: Product;
@@ -135,7 +135,7 @@ test.each(['3.4', '3.6'] as const)(
   },
 );
 
-describe('of one cluster', () => {
+describe('with one shared cluster', () => {
   const etcd = program('etcd', '3.6');
   let cluster: Cluster;
   let gateway: Gateway;
@@ -148,7 +148,7 @@ describe('of one cluster', () => {
     await gateway[Symbol.asyncDispose]();
   });
 
-  test('encrypted, from a disk and from S3: each store alone is enough with the identity; without one nothing is done, and it says so', async () => {
+  test('an encrypted backup is drilled from a disk and from S3 separately; without the identity, the drill is inconclusive', async () => {
     const keys = await run(program('age-keygen'), []);
     const identityFile = join(folder, 'identity');
     writeFileSync(identityFile, keys, { mode: 0o600 });
@@ -179,7 +179,7 @@ describe('of one cluster', () => {
     expect(left(of)).toEqual([]);
   });
 
-  test('a machine without etcd checks the files that were built, and says that this proves less', async () => {
+  test('a host without etcd checks the restored files, and reports that this is a weaker check', async () => {
     const of = withDrill(cluster, {});
     const { id, keyCount } = await of.backup();
     vi.stubEnv('PATH', folder);
@@ -191,12 +191,12 @@ describe('of one cluster', () => {
       level: 'offline',
       keyCount,
       sampled: 0,
-      reason: expect.stringMatching(/no etcd on the PATH.*proves less/),
+      reason: expect.stringMatching(/no etcd on the PATH.*weaker check/),
     });
     expect(left(of)).toEqual([]);
   });
 
-  test('an etcd that was named and is not there, or does not start on data of that release, makes it a drill that was not done', async () => {
+  test('the drill is inconclusive if the configured etcd is missing, or too old for the data', async () => {
     const missing = withDrill(cluster, { etcd: join(folder, 'no-such-etcd') });
     const { id } = await missing.backup();
     expect(await drilled(missing)).toMatchObject([
@@ -204,33 +204,33 @@ describe('of one cluster', () => {
     ]);
     const older = product({ folder, cluster, clusterOptions: { drill: { sharedDisk: true, etcd: program('etcd', '3.5') } } });
     expect(await drilled(older)).toMatchObject([
-      { id, outcome: 'inconclusive', code: 'refused', reason: expect.stringMatching(/cannot start the etcd .*etcd 3\.6.*3\.5/) },
+      { id, outcome: 'inconclusive', code: 'refused', reason: expect.stringMatching(/cannot start etcd .*etcd 3\.6.*3\.5/) },
     ]);
     const later = product({ folder, cluster, clusterOptions: { drill: { sharedDisk: true, etcd: program('etcd', '3.7') } } });
     expect(await drilled(later)).toMatchObject([{ outcome: 'ok', level: 'started', etcd: expect.stringContaining('3.7.') }]);
     expect(left(later)).toEqual([]);
   });
 
-  test('the disk of an etcd on this machine is refused, which counts as not done', async () => {
+  test('the drill is refused and inconclusive on the disk of a local etcd', async () => {
     const of = product({ folder, cluster, clusterOptions: { coordinate: false, drill: { etcd } } });
     await of.backup();
     const [line] = await drilled(of);
     expect(line).toMatchObject({
       outcome: 'inconclusive',
       code: 'refused',
-      reason: expect.stringMatching(/on the disk that holds etcd's data directory.*drill\.folder/),
+      reason: expect.stringMatching(/on the same disk as the etcd data directory.*drill\.folder/),
     });
     expect(left(of)).toEqual([]);
   });
 
-  test('a folder that cannot be made counts as not done', async () => {
+  test('the drill is inconclusive if its directory cannot be created', async () => {
     writeFileSync(join(folder, 'file'), '');
     const of = withDrill(cluster, { etcd, folder: join(folder, 'file') });
     await of.backup();
     expect(await drilled(of)).toMatchObject([{ outcome: 'inconclusive', code: 'disk-failed' }]);
   });
 
-  describe('an etcd that answers other than the restore record and the backup', () => {
+  describe('an etcd whose data differs from the restore record or the backup', () => {
     const of = () => ({ signal: new AbortController().signal, progress: () => {} });
     async function comparison(changes: (right: RestoreRecord) => Partial<RestoreRecord>): Promise<Comparison> {
       const access = cluster.access();
@@ -254,10 +254,10 @@ describe('of one cluster', () => {
     }
 
     test.each<[string, (right: RestoreRecord) => Partial<RestoreRecord>, RegExp]>([
-      ['another cluster', () => ({ clusterId: 'abc' }), /belongs to cluster/],
+      ['a different cluster', () => ({ clusterId: 'abc' }), /belongs to cluster/],
       ['a later revision', ({ revision }) => ({ revision: String(BigInt(revision) + 1n) }), /is at revision \d+, below/],
-      ['another hash', ({ hash }) => ({ hash: hash + 1 }), /hash/i],
-      ['one key more', ({ keyCount }) => ({ keyCount: keyCount + 1 }), /counts \d+ keys/],
+      ['a different hash', ({ hash }) => ({ hash: hash + 1 }), /hash/i],
+      ['one more key', ({ keyCount }) => ({ keyCount: keyCount + 1 }), /counts \d+ keys/],
     ])('%s fails', async (_what, changes, sentence) => {
       const compared = await comparison(changes);
       const ask = async (): Promise<number> => {
@@ -269,7 +269,7 @@ describe('of one cluster', () => {
       compared.close();
     });
 
-    test('values: equal ones, one that was changed since, one that is compacted, one that was never there and one that differs', async () => {
+    test('values are compared for keys that are equal, changed since, compacted, missing or different', async () => {
       const compared = await comparison(() => ({}));
       await compared.record();
       const put = async (value: string): Promise<bigint> =>
@@ -293,8 +293,8 @@ describe('of one cluster', () => {
       for (const wrong of [{ value: Buffer.from('three') }, { version: 3n }, { lease: 5n }, { createRevision: 1n }])
         await expect(now.value({ ...record, ...wrong })).rejects.toThrow(`changed at revision ${later}`);
       await expect(now.value({ ...record, modRevision: later + 1n })).rejects.toThrow(/different data/);
-      await expect(now.value({ ...record, key: Buffer.from('nowhere') })).rejects.toThrow('lacks the change');
-      // The revision that was recorded first knows nothing of the key.
+      await expect(now.value({ ...record, key: Buffer.from('nowhere') })).rejects.toThrow('is missing the change');
+      // The key did not exist yet at the revision of the first record.
       await expect(compared.value(record)).resolves.toBe(true);
       await now.write();
       expect(await cluster.etcdctl(['get', 'etcd-warden/drill/', '--prefix', '--keys-only'])).toBe('');
@@ -303,7 +303,7 @@ describe('of one cluster', () => {
     });
   });
 
-  test('a copy that is damaged fails, and the other store of the same backup does not', async () => {
+  test('a damaged copy fails, and the copy of the same backup in the other store passes', async () => {
     await gateway.createBucket('damaged');
     const of = product({
       folder,
@@ -326,19 +326,19 @@ describe('of one cluster', () => {
     ]);
   });
 
-  test('stopped in the middle, it leaves nothing', async () => {
+  test('an aborted drill leaves nothing behind', async () => {
     const of = withDrill(cluster, { etcd });
     await of.backup();
     const stop = new AbortController();
     const progress: JobContext['progress'] = ({ message }) => {
-      if (message?.startsWith('comparing its answers')) stop.abort(new Error('enough'));
+      if (message?.startsWith('comparing the scratch etcd')) stop.abort(new Error('enough'));
     };
     await expect(drilled(of, {}, { signal: stop.signal, progress })).rejects.toThrow('enough');
     expect(left(of)).toEqual([]);
     expect(processesWith(of.config.stateDir)).toEqual([]);
   });
 
-  test('one that takes too long is not done', async () => {
+  test('a drill that times out is inconclusive', async () => {
     const of = withDrill(cluster, { etcd: stubbornEtcd(etcd), timeout: '1m' });
     await of.backup();
     Object.assign(of.config.clusters['main']!.drill, { timeoutMs: 3_000 });
@@ -347,7 +347,7 @@ describe('of one cluster', () => {
     expect(processesWith(of.config.stateDir)).toEqual([]);
   });
 
-  test('fault 74: kill -9 of the drill ends its etcd at once, and the next one sweeps its folder', async () => {
+  test('kill -9 of the drill stops its etcd immediately, and the next drill sweeps its directory', async () => {
     const of = withDrill(cluster, { etcd: slowEtcd(etcd) });
     await of.backup();
     const warden = startWarden(['drill', '--config', of.configPath, '--json']);
@@ -361,14 +361,14 @@ describe('of one cluster', () => {
     await warden.done;
     await until(
       () => processesWith(parent).length === 0,
-      () => `these outlived it: ${processesWith(parent).join('\n')}`,
+      () => `these processes outlived the drill: ${processesWith(parent).join('\n')}`,
     );
     expect(left(of)).toHaveLength(1);
     expect(await drilled(of)).toMatchObject([{ outcome: 'ok' }]);
     expect(left(of)).toEqual([]);
   });
 
-  test('an etcd that outlived even its guard is ended by the sweep, and another one is not', async () => {
+  test('the sweep kills an etcd that outlived even its guard, but not the etcd of a running drill', async () => {
     const of = withDrill(cluster, { etcd });
     const parent = join(of.config.stateDir, 'drill');
     const dead = join(parent, temporaryName().replace(/^warden-\d+/, 'warden-1'));
@@ -390,7 +390,7 @@ describe('of one cluster', () => {
     await orphans[1]!.stop(0);
   });
 
-  test('by hand, without a configuration: a table with the time of recovery, and exit codes that tell', async () => {
+  test('a manual drill without a configuration prints a table with the recovery time, and the exit code reflects the outcome', async () => {
     const of = withDrill(cluster, { etcd });
     await of.backup();
     const from = ['drill', '--from', of.disk, '--shared-disk', '--state-dir', join(folder, 'state')];
@@ -404,14 +404,14 @@ describe('of one cluster', () => {
   });
 });
 
-/** Lets the test see it before it is done. */
+/** Returns an etcd that starts slowly, so that the test can observe the running drill. */
 function slowEtcd(real: string): string {
   const path = join(folder, 'slow');
   writeFileSync(path, `#!/bin/sh\n[ "$1" = --version ] || sleep 2\nexec ${real} "$@"\n`, { mode: 0o755 });
   return path;
 }
 
-/** Starts, and answers nobody. */
+/** Returns an etcd that starts, but never responds. */
 function stubbornEtcd(real: string): string {
   const path = join(folder, 'stubborn');
   writeFileSync(path, `#!/bin/sh\n[ "$1" = --version ] && exec ${real} --version\nexec sleep 1000\n`, { mode: 0o755 });

@@ -1,5 +1,5 @@
 // @programs etcd-3.6 versitygw
-/** Backups in an archive storage class: a real bucket, whose proxy answers as S3 does for GLACIER. */
+/** Tests backups in an archive storage class, with a real bucket behind a proxy that responds as S3 does for GLACIER. */
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { startCluster } from '../../support/cluster.ts';
@@ -13,7 +13,7 @@ import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 const folder = temporaryFolder('frozen');
 afterAll(() => removeFolder(folder));
 
-test('with the newest backup frozen, `restore --latest` names the newest one that can be read, and a drill is no failure', async () => {
+test('if the newest backup is archived, `restore --latest` names the newest readable backup, and a drill is inconclusive', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 1 });
   const gateway = await startGateway();
   try {

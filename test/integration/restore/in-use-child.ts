@@ -1,4 +1,4 @@
-/** Prints which process uses a folder, or null: for in-use.test.ts, in a mount namespace of its own. */
+/** Prints the process that uses a directory, or null. in-use.test.ts runs this script in a separate mount namespace. */
 import { findProcessUsing } from '../../../src/local-data/in-use.ts';
 
 const using = await findProcessUsing([process.argv[2]!], AbortSignal.timeout(30_000));

@@ -10,11 +10,14 @@ interface Users {
   own: string | null;
   other: string | null;
   sameInode: boolean;
-  /** Whether Linux names a lock on that inode number. */
+  /** Whether Linux lists a lock on that inode number. */
   locked: boolean;
 }
 
-/** Two new disks of the same kind, on which the databases have the same inode number. @returns who uses `own` and `other` */
+/**
+ * Mounts two new tmpfs file systems, on which the databases have the same inode number.
+ * @returns the processes that use `own` and `other`
+ */
 function usersOf(holdOther: string): Users {
   const folder = temporaryFolder('in-use');
   const script = `
@@ -41,14 +44,14 @@ function usersOf(holdOther: string): Users {
   };
 }
 
-test.runIf(canMount)('the lock of another etcd does not count, although its database has the same inode number on another disk', () => {
+test.runIf(canMount)('the lock of a different etcd is ignored, although its database has the same inode number on another disk', () => {
   const { sameInode, locked, own, other } = usersOf('(flock 9; exec sleep 30) 9< other/snap/db');
   expect({ sameInode, locked }).toEqual({ sameInode: true, locked: true });
   expect(own).toBe(null);
   expect(other).toMatch(/^process \d+ \(sleep\) has .*\/other\/snap\/db open$/);
 });
 
-test.runIf(canMount)('the file of a container does not count, although it has the same path there', () => {
+test.runIf(canMount)('a file that is open in a container is ignored, although it has the same path there', () => {
   const { own } = usersOf(`unshare -m sh -c 'mount --bind other own; exec sleep 30 3< "$0/own/snap/db"' "$1"`);
   expect(own).toBe(null);
 });

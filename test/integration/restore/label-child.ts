@@ -1,4 +1,7 @@
-/** Moves a member's data and changes a file in a process of its own, for which there is SELinux. Its order is the argument. */
+/**
+ * Moves a member's data and replaces a file, in a child process to which SELinux appears enabled. It takes the paths as
+ * a JSON argument.
+ */
 import { moveData } from '../../../src/local-data/data-dir.ts';
 import { replaceFile } from '../../../src/local-data/files.ts';
 

@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** A cluster that etcdutl restored, and how its backups go on. */
+/** Tests how backups resume for a cluster that etcdutl restored. */
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -30,7 +30,7 @@ beforeAll(async () => {
   await warden(['export', 'latest', snapshot, '--from', store]);
 });
 
-test('backups of a cluster that etcdutl restored are refused until accept-cluster, which needs no backup of it', async () => {
+test('backups of a cluster that etcdutl restored are refused until accept-cluster, which needs no backup of the new cluster', async () => {
   const dataDir = join(folder, 'restored');
   const { peer } = (await newSites(1, join(folder, 'ports')))[0]!;
   const flags = ['--name=m1', `--initial-cluster=m1=${peer}`, `--initial-advertise-peer-urls=${peer}`, `--data-dir=${dataDir}`];
@@ -41,20 +41,20 @@ test('backups of a cluster that etcdutl restored are refused until accept-cluste
   const accepted = await warden(['accept-cluster', '--from', store, ...endpoints]);
   expect(accepted).toMatchObject({ code: 0, stdout: expect.stringMatching(/^the running cluster \w+ is accepted/) });
   expect(await warden(['backup', '--to', store, ...endpoints])).toMatchObject({ code: 0 });
-  expect((await warden(['accept-cluster', '--from', store, ...endpoints])).stdout).toContain('is accepted already');
+  expect((await warden(['accept-cluster', '--from', store, ...endpoints])).stdout).toContain('is already accepted');
 });
 
-test('at a terminal, `restore --json --replace` needs --yes; without one, --replace is enough', async () => {
+test('in a terminal, `restore --json --replace` needs --yes; without a terminal, --replace is enough', async () => {
   const [site] = await newSites(1, join(folder, 'sites'));
   mkdirSync(join(site!.dataDir, 'member'), { recursive: true });
   writeFileSync(join(site!.dataDir, 'member', 'old'), 'old');
   const words = ['restore', snapshot, '--data-dir', site!.dataDir, '--initial-cluster', initialClusterOf([site!]), '--replace', '--json'];
-  const ask = (): Promise<boolean> => Promise.reject(new Error('a program cannot answer'));
+  const ask = (): Promise<boolean> => Promise.reject(new Error('a script cannot respond to a prompt'));
   const refused = await warden(words, ask);
   expect(refused.code).toBe(14);
   expect(JSON.parse(refused.stdout)).toMatchObject({ error: { code: 'refused', hint: 'check the plan with --plan, then add --yes' } });
   expect(readdirSync(join(site!.dataDir, 'member'))).toEqual(['old']);
-  // What a restore says is in the message of a failure.
+  // Include the output of the restore in the assertion message.
   const agreed = await warden([...words, '--yes'], ask);
   expect(agreed.code, agreed.stdout + agreed.stderr).toBe(0);
   const unattended = await warden(words);

@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** A plan is what people paste at three in the morning: here its commands are run as they are printed, by a shell, with real etcd. */
+/** Operators paste the commands of a plan during an outage. These tests run them in a shell exactly as printed, with real etcd. */
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
@@ -27,9 +27,9 @@ beforeAll(async () => {
   bin = join(folder, 'bin');
   mkdirSync(bin);
   for (const command of ['etcd', 'etcdctl', 'etcdutl'] as const) symlinkSync(program(command, MINOR), join(bin, command));
-  // Also for the other machine. As root, the default would be the state folder of this one.
+  // The simulated remote host needs this too. As root, the default would be the real state directory of this host.
   script('etcd-warden', `STATE_DIRECTORY=${join(folder, 'state')} exec ${process.execPath} ${WARDEN} "$@"`);
-  // Another machine is a shell that does not see the variables of this one.
+  // A remote host is simulated by a shell that does not inherit the environment variables.
   script('ssh', 'shift; exec env -i PATH="$PATH" sh -c "$*"');
   await using cluster = await startCluster({ minor: MINOR });
   await cluster.fill({ keys: 60, valueBytes: 300 });
@@ -63,7 +63,7 @@ function script(name: string, body: string): void {
   chmodSync(join(bin, name), 0o755);
 }
 
-/** What is pasted reads and writes below the test's own folders. */
+/** Redirects the paths in a command to the test's own directories. */
 function moved(line: string): string {
   return line.replaceAll('/var/tmp/etcd-warden-restore', carried).replaceAll('/etc/kubernetes', join(place, 'kubernetes'));
 }
@@ -85,15 +85,15 @@ function commandsOf({ steps }: Pick<RestorePlan, 'steps'>, name: string): readon
   return steps.filter((each) => each.name === name).flatMap(({ commands }) => commands);
 }
 
-/** What a step says that its commands answer, as far as that is known beforehand. */
+/** Returns the output that a step predicts for its commands, as far as it is known in advance. */
 function answerOf({ steps }: Pick<RestorePlan, 'steps'>, name: string): string {
   const answer = /"(?<known>[^"]+?)( \.\.\.)?"/u.exec(steps.find((each) => each.name === name)?.answer ?? '')?.groups?.['known'];
-  if (answer === undefined) throw new Error(`${name} promises no answer`);
+  if (answer === undefined) throw new Error(`step ${name} has no expected output`);
   return answer;
 }
 
 describe('the commands of a plan', () => {
-  test('make one cluster on three machines, one of which has no etcd-warden', async () => {
+  test('form one cluster on three hosts, one of which has no etcd-warden', async () => {
     const ports = await freePorts(6);
     const members = ['m1', 'm2', 'm3'].map((name, index) => ({
       name,
@@ -119,7 +119,7 @@ describe('the commands of a plan', () => {
         members.map(({ name, peer }) => `${name}=${peer}`).join(','),
       ),
     );
-    // All have old data, which are kept.
+    // All members have old data, which must be kept.
     for (const { dataDir } of members) {
       mkdirSync(join(dataDir, 'member'), { recursive: true });
       writeFileSync(join(dataDir, 'member', 'old'), 'old');
@@ -133,7 +133,7 @@ describe('the commands of a plan', () => {
       const kept = readdirSync(place).find((entry) => entry.startsWith(`it's ${name}.before-restore-`));
       expect(readFileSync(join(place, kept ?? 'nothing', 'member', 'old'), 'utf8')).toBe('old');
     }
-    // One of them as a unit does that takes everything from its environment.
+    // One member is started like a systemd unit that is configured only through environment variables.
     for (const { name, environment: settings } of plan.members) {
       if (name === 'm2') launch('etcd', settings);
       else launch(plan.steps.find((step) => step.name === 'start-etcd' && step.member === name)!.commands[0]!);
@@ -149,7 +149,7 @@ describe('the commands of a plan', () => {
     expect(existsSync(carried)).toBe(false);
   });
 
-  test('can be taken from its text, and a member whose directory is missing gets its data from the others', async () => {
+  test('can be copied from the text output, and a member whose directory is missing gets its data from the other members', async () => {
     const ports = await freePorts(6);
     const hosts = ['127.0.0.1', '127.0.0.2', '127.0.0.3'];
     const initial = hosts.map((host, index) => `m${index + 1}=http://${host}:${ports[index]}`).join(',');
@@ -157,7 +157,7 @@ describe('the commands of a plan', () => {
     const asked = `etcd-warden restore latest --from ${store} --plan --platform plain --initial-cluster ${initial} --endpoints ${clients} --data-dir '${place}/{member}'`;
     const [text, json] = await Promise.all([paste(asked), paste(`${asked} --json`)]);
     const plan = JSON.parse(json) as RestorePlan;
-    // Before the first step, the plan compares what could give the data back.
+    // Before the first step, the plan compares the possible data sources.
     const steps = text.slice(text.indexOf('\n1. '));
     const lines = steps.split('\n').filter((line) => line.startsWith('    '));
     const line = (start: string): string[] => lines.map((each) => each.trim()).filter((each) => each.startsWith(start));
@@ -169,20 +169,20 @@ describe('the commands of a plan', () => {
     renameSync(join(place, 'm3'), join(place, 'elsewhere'));
     const [first, second, missing] = line('etcd --name');
     for (const each of [first!, second!]) launch(each);
-    // Without anybody to ask it would end at once, and a service manager would start it again.
+    // Wait for the other members. Without a reachable peer this member would exit immediately, and a service manager would restart it.
     await paste(`until etcdctl --endpoints ${clients.split(',')[0]} get x > ${place}/said 2>&1; do sleep 0.2; done`);
     launch(missing!);
     expect(await paste(...line('etcd-warden restore --check'))).toContain(answerOf(plan, 'check'));
   });
 
-  test('park static pods until their containers are gone, and bring back the same files', async () => {
+  test('park static pods until their containers are gone, and put the same manifests back', async () => {
     const plan = planRestore(plannedInput({ platform: 'kubeadm', source: plannedSource({ kubernetes: true }) }));
     const manifests = join(place, 'kubernetes/manifests');
     mkdirSync(manifests, { recursive: true });
     const pods = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler'];
     for (const pod of pods)
       writeFileSync(join(manifests, `${pod}.yaml`), `# ${pod}\n    - --data-dir=/var/lib/etcd\n      path: /var/lib/etcd\n`);
-    // The kubelet needs a moment: each pod is still there when it is asked for the first time.
+    // The kubelet takes a moment, so each pod still exists on the first query.
     script(
       'crictl',
       `pod=$(printf %s "$4" | tr -d '^$'); if [ -e ${place}/seen-$pod ]; then exit 0; fi; touch ${place}/seen-$pod; echo 1a2b`,
@@ -199,7 +199,7 @@ describe('the commands of a plan', () => {
   });
 });
 
-test('what is pasted wrongly is noticed: a step that fails says so', async () => {
+test('a step that cannot do its job fails with an error', async () => {
   const steps: PlanStep[] = planRestore(plannedInput({ platform: 'kubeadm' })).steps.filter(({ name }) => name === 'stop-etcd');
   await expect(paste(...commandsOf({ steps }, 'stop-etcd'))).rejects.toThrow('etcd.yaml');
 });

@@ -1,7 +1,8 @@
 // @programs etcd-3.5 etcd-3.6 etcd-3.7
 /**
- * A restore of the etcd that kubeadm set up: the manifests are those that kubeadm wrote (test/fixtures/README.md), etcd runs with exactly the flags in them, and what
- * the plan prints is pasted. Only paths, addresses and ports lead to the test's own folder and ports, in manifests and commands alike.
+ * Restores an etcd that kubeadm set up. The manifests were written by kubeadm (test/fixtures/README.md), etcd runs with
+ * exactly their flags, and the plan's commands run as printed. Only paths, addresses and ports are redirected to the
+ * test's own, in both manifests and commands.
  */
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,13 +22,13 @@ const PODS = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-schedul
 const ACCESS =
   '--cacert /etc/kubernetes/pki/etcd/ca.crt --cert /etc/kubernetes/pki/etcd/healthcheck-client.crt --key /etc/kubernetes/pki/etcd/healthcheck-client.key';
 
-/** kubeadm, and the minor of the etcd in its manifest. */
+/** Each entry is a kubeadm version and the etcd minor version in its manifest. */
 const RELEASES = [
   ['v1.31.14', '3.5'],
   ['v1.37.2', '3.7'],
 ] as const;
 
-describe.each(RELEASES)('what kubeadm %s set up, with etcd %s', (kubeadm, minor) => {
+describe.each(RELEASES)('a cluster that kubeadm %s set up with etcd %s', (kubeadm, minor) => {
   let place: string;
   let ports: readonly number[];
   let kubelet: { stop(): Promise<void>; readonly etcd: () => Running | undefined };
@@ -39,13 +40,13 @@ describe.each(RELEASES)('what kubeadm %s set up, with etcd %s', (kubeadm, minor)
     for (const folder of [pki, join(place, 'kubernetes/manifests'), join(place, 'bin'), join(place, 'running')])
       mkdirSync(folder, { recursive: true });
     const { authority, write } = writeCertificates(pki);
-    // As kubeadm calls them, with the names that it gives them.
+    // Use the same file names and subject names as kubeadm.
     for (const name of ['server', 'peer'])
       write(name, authority.issue({ commonName: 'cp1', names: ['cp1', 'localhost', '127.0.0.2', '127.0.0.1'] }));
     write('healthcheck-client', authority.issue({ commonName: 'kube-etcd-healthcheck-client' }));
     for (const name of ['etcd', 'etcdctl', 'etcdutl'] as const) symlinkSync(program(name, minor), join(place, 'bin', name));
     script('etcd-warden', `exec ${process.execPath} ${WARDEN} "$@"`);
-    // The runtime knows a container for as long as its process is there.
+    // The container runtime lists a container as long as its process exists.
     script(
       'crictl',
       `[ "$1 $2 $3" = 'ps -q --name' ] && pod=$(printf %s "$4" | tr -d '^$') && [ ! -e ${place}/running/$pod ] || echo 1a2b`,
@@ -69,7 +70,7 @@ describe.each(RELEASES)('what kubeadm %s set up, with etcd %s', (kubeadm, minor)
     chmodSync(join(place, 'bin', name), 0o755);
   }
 
-  /** 10.0.0.1 is another address than 127.0.0.1, on which etcd listens as well. */
+  /** Redirects paths, addresses and ports. 10.0.0.1 must not become 127.0.0.1, because etcd listens on both. */
   function moved(text: string): string {
     return text
       .replaceAll('/etc/kubernetes', join(place, 'kubernetes'))
@@ -79,7 +80,7 @@ describe.each(RELEASES)('what kubeadm %s set up, with etcd %s', (kubeadm, minor)
       .replaceAll(/\b(2379|2380|2381)\b/gu, (port) => String(ports[Number(port) - 2379]));
   }
 
-  /** Runs what lies in the folder of manifests: etcd really, of the others it is only known that they run. */
+  /** Simulates a kubelet for the manifest directory. etcd really runs; the other pods are only marked as running. */
   function startKubelet(): typeof kubelet {
     const manifests = join(place, 'kubernetes/manifests');
     let etcd: Running | undefined;
@@ -124,7 +125,7 @@ describe.each(RELEASES)('what kubeadm %s set up, with etcd %s', (kubeadm, minor)
 
   const etcdctl = (words: string): Promise<string> => paste(`ETCDCTL_API=3 etcdctl --endpoints https://10.0.0.1:2379 ${ACCESS} ${words}`);
 
-  test('is backed up, stopped, restored, started and checked by what the plan prints', async () => {
+  test('is backed up, stopped, restored, started and checked with the commands of the plan', async () => {
     let refusal = '';
     await until(
       () =>
@@ -169,7 +170,7 @@ describe.each(RELEASES)('what kubeadm %s set up, with etcd %s', (kubeadm, minor)
     expect((await etcdctl('get /registry/namespaces/default --print-value-only')).trim()).toBe('before');
     const { header } = JSON.parse(await etcdctl('get / -w json')) as { header: { revision: number } };
     expect(header.revision).toBeGreaterThan(1_000_000_000);
-    // The directory of before and the record; the folder of parked manifests is empty, or rmdir fails.
+    // The step lists the old data directory and the record. The directory of parked manifests must be empty, or rmdir fails.
     expect(await paste(...step('clean-up'))).toMatch(/etcd\.before-restore-/u);
     expect(existsSync(parked)).toBe(false);
   });
@@ -178,7 +179,10 @@ describe.each(RELEASES)('what kubeadm %s set up, with etcd %s', (kubeadm, minor)
     throw new Error(`${error.message}\n${kubelet.etcd()?.output().slice(-3_000)}`);
   }
 
-  /** What the command shows of the manifest are the lines that the plan asks for, but for those that matter to an empty directory alone. */
+  /**
+   * Asserts that the manifest lines that the command prints match the flags of the plan, except for flags that only
+   * matter with an empty data directory.
+   */
   function expectLines(shown: string, { members: [cp1] }: RestorePlan): void {
     const there = shown.split('\n').flatMap((line) => /- (--\S+)$/u.exec(line)?.[1] ?? []);
     const wanted = cp1!.flags.map(moved);

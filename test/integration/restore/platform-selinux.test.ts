@@ -1,7 +1,8 @@
 // @programs etcd-3.6
 /**
- * Real labels, on files that really carry them: the attribute security.selinux is the file system's, and chcon sets and stat shows it on a kernel without SELinux as well.
- * What such a kernel lacks is the folder by which SELinux is told to be there; a mount namespace of the test's own has one.
+ * Tests real labels on real files. The file system stores the attribute security.selinux, so chcon and stat work on a
+ * kernel without SELinux too. Such a kernel only lacks the directory that indicates SELinux, which the test creates in
+ * its own mount namespace.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
@@ -15,7 +16,7 @@ import type { LabelOrder } from './label-child.ts';
 const BUILD = join(import.meta.dirname, 'build-child.ts');
 const REPLACE = join(import.meta.dirname, 'label-child.ts');
 const LABEL = 'system_u:object_r:container_file_t:s0:c7,c11';
-/** As a kernel with SELinux mounts it, as far as it is looked at. */
+/** Creates the parts of the SELinux file system that etcd-warden checks. */
 const WITH_SELINUX = 'mount -t tmpfs none /sys/fs && mkdir -p /sys/fs/selinux/booleans && exec "$@"';
 const IS_ROOT = process.geteuid?.() === 0;
 const SPACE = ['unshare', ...(IS_ROOT ? [] : ['--user', '--map-root-user']), '--mount', 'sh', '-c', WITH_SELINUX, 'sh'] as const;
@@ -30,11 +31,11 @@ const at = (...names: string[]): string => join(folder, ...names);
 function run(words: readonly string[]): string {
   const [command, ...args] = [...SPACE, ...words];
   const { stdout, stderr, status } = spawnSync(command, args, { encoding: 'utf8', timeout: 60_000 });
-  if (status !== 0) throw new Error(`${words.join(' ')} ended with ${status}: ${stderr}`);
+  if (status !== 0) throw new Error(`${words.join(' ')} exited with code ${status}: ${stderr}`);
   return stdout;
 }
 
-/** Empty where there is none. */
+/** @returns an empty string if the file has no label */
 function labelOf(path: string): string {
   return spawnSync('stat', ['-c', '%C', path], { encoding: 'utf8' }).stdout.trim();
 }
@@ -52,12 +53,12 @@ function canLabel(): boolean {
 }
 const CAN_LABEL = canLabel();
 
-/** Everything below a folder, and itself. */
+/** Lists a directory and everything below it. */
 function allIn(path: string): string[] {
   return [path, ...readdirSync(path, { recursive: true }).map((name) => join(path, String(name)))];
 }
 
-describe.each([CAN_LABEL ? 'the SELinux label' : 'where nobody may set labels, as here, a replacement without one: the label'])(
+describe.each([CAN_LABEL ? 'the SELinux label' : 'the SELinux label (not checked, because labels cannot be set on this host)'])(
   '%s',
   () => {
     let common: string;
@@ -93,7 +94,7 @@ describe.each([CAN_LABEL ? 'the SELinux label' : 'where nobody may set labels, a
       return JSON.parse(execFileSync(words[0]!, words.slice(1), { encoding: 'utf8' })) as BuildReport;
     }
 
-    test('of a data directory comes onto all of the restored one, and of a WAL directory onto its own', () => {
+    test('of a data directory is applied to all restored files, and that of a WAL directory to the new WAL', () => {
       old(at('m1'), at('m1/member/wal'));
       expect(restore({})).toMatchObject({ ok: true });
       old(at('m2'), at('wal'));
@@ -104,9 +105,9 @@ describe.each([CAN_LABEL ? 'the SELinux label' : 'where nobody may set labels, a
       if (CAN_LABEL) expect(all.filter((path) => labelOf(path) !== LABEL)).toEqual([]);
     });
 
-    test('is kept whoever is to own it with --owner, and is none where nothing is replaced', () => {
+    test('is kept with any --owner, and is not set if nothing is replaced', () => {
       old(at('m1'), at('m1/member/wal'));
-      // Whoever is not root is root of his own namespace, where there is nobody else.
+      // A non-root user is root in the user namespace, which has no other users.
       const owner = IS_ROOT
         ? { uid: 4242, gid: 4243 }
         : CAN_LABEL
@@ -124,7 +125,7 @@ describe.each([CAN_LABEL ? 'the SELinux label' : 'where nobody may set labels, a
         ).toEqual([]);
     });
 
-    test('of the directory that a replaced member leaves, and of a file that is changed, stays', () => {
+    test('is kept on the directory that a replaced member leaves behind, and on a modified file', () => {
       old(at('m1'), at('m1/member/wal'));
       writeFileSync(at('etcd.env'), 'ETCD_INITIAL_CLUSTER_STATE=new\n');
       if (CAN_LABEL) run(['chcon', LABEL, at('etcd.env')]);

@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** What a restore would undo, found by comparing backups with real clusters and with the databases of stopped members. */
+/** Tests the preview of what a restore would undo, by comparing backups with real clusters and with the databases of stopped members. */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -66,7 +66,7 @@ async function preview(wanted: number, ...words: string[]): Promise<Previewed> {
   return JSON.parse(text) as Previewed;
 }
 
-/** One line for each name, in the order of the groups. */
+/** Returns one line for each name, in the order of the groups. */
 function linesOf({ compared }: Previewed): string[] {
   return (compared?.groups ?? []).flatMap(({ kind, namespace, prefix, names }) =>
     (['gone', 'back', 'changed'] as const).flatMap((fate) =>
@@ -85,7 +85,7 @@ async function twoStates(): Promise<void> {
   await cluster.etcdctl(['del', '/registry/persistentvolumes/pv-old']);
 }
 
-/** Volumes and nodes stand first, then the largest groups. */
+/** Volumes and nodes come first, then the largest groups. */
 const UNDONE = [
   'gone PersistentVolume pv-new',
   'back PersistentVolume pv-old',
@@ -97,7 +97,7 @@ const UNDONE = [
 const RESTLESS = ['events', 'leases', 'node-status'];
 
 describe('with the running cluster', () => {
-  test('objects are named that would disappear, come back or change; what changes all the time is only counted', async () => {
+  test('objects that would disappear, reappear or change are listed; constantly changing objects are only counted', async () => {
     await twoStates();
     const flags = ['--latest', '--from', store, '--endpoints', cluster.endpoints[0]!];
     const found = await preview(0, ...flags);
@@ -111,12 +111,12 @@ describe('with the running cluster', () => {
     expect(code).toBe(0);
     expect(text).toMatch(/would undo 6 changes/);
     expect(text.indexOf('PersistentVolume')).toBeLessThan(text.indexOf('1. stop'));
-    // What is left out disappears as well.
+    // Excluded keys disappear too.
     expect(linesOf(await preview(0, ...flags, '--without', '/registry/configmaps/'))).toContain('gone ConfigMap shop kept');
     expect(linesOf(await preview(0, ...flags, '--limit', '0'))).toEqual([]);
   });
 
-  test('newer backups and recorded changes are named with commands that preview them', async () => {
+  test('newer backups and the change log are listed with commands that preview them', async () => {
     await put('/app/a');
     await backup();
     await put('/app/b');
@@ -138,13 +138,13 @@ describe('with the running cluster', () => {
     ]);
     const words = found.newer[0]!.command.split(' ').slice(2);
     expect(words.at(-1)).toBe('--preview');
-    // The moment itself is compared in the same way.
+    // A point in time is compared in the same way.
     const moment = await preview(0, ...words.slice(0, -1), '--endpoints', cluster.endpoints[0]!);
     expect(linesOf(moment)).toEqual([]);
     expect(moment).toMatchObject({ revision: String(written.last), newer: [], compared: { with: { sameHistory: true } } });
   });
 
-  test('values decide if the cluster has another history', async () => {
+  test('values are compared if the cluster has a different history', async () => {
     await cluster.etcdctl(['put', '/app/same', 'x']);
     await put('/app/changed', '/app/lost');
     await backup();
@@ -157,11 +157,11 @@ describe('with the running cluster', () => {
     expect(linesOf(found)).toEqual(['gone /app/ /app/new', 'back /app/ /app/lost', 'changed /app/ /app/changed']);
   });
 
-  test('one member is enough after the quorum is lost', async () => {
+  test('one member is enough after quorum is lost', async () => {
     await cluster.stop();
     cluster = await startCluster({ minor: '3.6', members: 3 });
     await twoStates();
-    // A linearizable read: the member that is left has applied all of it.
+    // A linearizable read ensures that the surviving member has applied every write.
     await cluster.etcdctl(['get', 'x'], { endpoints: [cluster.members[0]!.direct] });
     await Promise.all(cluster.members.slice(1).map((member) => member.kill()));
     const found = await preview(0, '--latest', '--from', store, '--endpoints', cluster.members[0]!.endpoint);
@@ -169,7 +169,7 @@ describe('with the running cluster', () => {
     expect(linesOf(found)).toEqual(UNDONE);
   });
 
-  test('the part that was compared in time is named', async () => {
+  test('a comparison that times out is reported', async () => {
     await put('/app/a');
     await backup();
     const flags = ['--latest', '--from', store, '--endpoints', cluster.endpoints[0]!, '--timeout', '1ms'];
@@ -180,7 +180,7 @@ describe('with the running cluster', () => {
 });
 
 describe('without a running cluster', () => {
-  test('a plan says that nothing could be compared, and does not wait', async () => {
+  test('a plan reports that nothing could be compared, and does not wait', async () => {
     await put('/app/a');
     await backup();
     const started = performance.now();
@@ -193,7 +193,7 @@ describe('without a running cluster', () => {
     expect(await preview(1, '--latest', '--from', store, '--endpoints', NO_MEMBER)).toMatchObject({ compared: null });
   });
 
-  test('the database of a stopped member takes its place, and stays as it is', async () => {
+  test('the database of a stopped member is compared instead, and is not modified', async () => {
     await twoStates();
     const [member] = cluster.members;
     await member!.stop();

@@ -1,6 +1,7 @@
 /**
- * Plans for an etcd in pods, followed to the end: a real API server takes their objects, and three etcds run what it has. The file that has started an API
- * server calls this, since another server would take longer than the restore.
+ * Runs restore plans for etcd in pods to the end: a real API server accepts their objects, and three etcd processes run
+ * the pods. A test file that already has an API server calls this, because starting another one would take longer than
+ * the restore.
  */
 import { mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -29,32 +30,32 @@ interface PrintedPlan {
 
 interface Installation {
   readonly namespace: string;
-  /** Of our chart. */
+  /** The Helm arguments for our chart. */
   readonly values: readonly string[];
-  /** Creates the etcd that our chart does not bring. */
+  /** Installs etcd if our chart does not include it. */
   readonly etcd?: (server: Apiserver, namespace: string) => Promise<unknown>;
   readonly backUp: readonly string[];
-  /** Prints the plan. */
+  /** The command that prints the plan. */
   readonly plan: string;
 }
 
 const FIXTURE = join(import.meta.dirname, '../../fixtures/etcd-by-variables.yaml');
-/** The folder of bitnami's chart `etcd`, with the chart `common` in `charts`. */
+/** The directory of the Bitnami chart `etcd`, with the chart `common` in `charts`. */
 const BITNAMI = process.env['ETCD_WARDEN_BITNAMI_CHART'];
 
 const INSTALLATIONS: Readonly<Record<string, Installation>> = {
-  'of our chart': {
+  'from our chart': {
     namespace: 'own',
     values: [`--values=${join(CHART, 'examples/sidecar.yaml')}`],
     backUp: ['kubectl -n own exec etcd-0 -c etcd-warden -- /nodejs/bin/node bin/etcd-warden backup'],
-    // As in docs/kubernetes.md.
+    // These are the commands from docs/kubernetes.md.
     plan: [
       'kubectl -n own get statefulset etcd -o yaml',
       'kubectl -n own exec -i etcd-2 -c etcd-warden -- /nodejs/bin/node bin/etcd-warden restore --latest --plan --manifest - --json',
     ].join(' | '),
   },
   ...(isEveryVariantTested() && {
-    [BITNAMI === undefined ? 'configured like that of bitnami' : "of bitnami's chart"]: {
+    [BITNAMI === undefined ? 'configured like the Bitnami chart' : 'from the Bitnami chart']: {
       namespace: 'shop',
       values: [
         '--set=mode=cronjob,existingSecret=etcd-warden,config.stores.offsite.type=s3,config.stores.offsite.bucket=etcd-backups',
@@ -82,10 +83,10 @@ const INSTALLATIONS: Readonly<Record<string, Installation>> = {
 const FLAGS = '--name=$(NAME), --data-dir=/var/run/etcd/data, --initial-advertise-peer-urls=http://$(NAME).kv:2380';
 const BARE = `args: [${FLAGS}]\nenv: [{ name: NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }]`;
 
-/** @param server started before, with a namespace for each level of the Pod Security Standards */
+/** @param server returns a running API server that has a namespace for each level of the Pod Security Standards */
 export function followPlansForPods(server: () => Apiserver): void {
   test.each([
-    ['restricted', 'has a user and no rights', sidecarManifest()],
+    ['restricted', 'runs as a user without privileges', sidecarManifest()],
     ['baseline', 'runs as root', ownManifest(BARE)],
     ['privileged', 'may use raw devices', ownManifest(`${BARE}\nsecurityContext: { capabilities: { add: [SYS_RAWIO] } }`)],
   ])('the level %s suffices for all Jobs of a plan whose etcd %s', async (level, _, text) => {
@@ -119,7 +120,7 @@ export function followPlansForPods(server: () => Apiserver): void {
       saved = await read();
       expect(saved.match(/^key-\d+-before$/gm)).toHaveLength(100);
       await write('after');
-      // The keys of the store are there, as on the machine of a person who may use it.
+      // The store credentials are available, as on the workstation of an authorized operator.
       plan = JSON.parse(await node.paste(`export CREDENTIALS_DIRECTORY=${folder}/secrets`, printing)) as PrintedPlan;
     });
 
@@ -128,7 +129,7 @@ export function followPlansForPods(server: () => Apiserver): void {
       removeFolder(folder);
     });
 
-    /** An S3 server on the node, with one bucket. */
+    /** Starts an S3 server with one bucket on the node. */
     function startStore(): void {
       const buckets = join(folder, 'buckets');
       mkdirSync(join(buckets, 'etcd-backups'), { recursive: true });
@@ -139,7 +140,7 @@ export function followPlansForPods(server: () => Apiserver): void {
       node.serve(program('versitygw'), [`--port=${NODE_IP}:9000`, '--region=eu-central-1', '--quiet', 'posix', buckets], env);
     }
 
-    /** One transaction with a hundred keys, as soon as the cluster takes it. */
+    /** Writes a hundred keys in one transaction, as soon as the cluster accepts it. */
     async function write(value: string): Promise<void> {
       const puts = Array.from({ length: 100 }, (_each, index) => `put key-${index}-${value} ${value}`);
       const input = `\n${puts.join('\n')}\n\n\n`;
@@ -149,7 +150,7 @@ export function followPlansForPods(server: () => Apiserver): void {
             (answer) => answer.includes('SUCCESS'),
             () => false,
           ),
-        () => `etcd takes no keys:\n${node.output()}`,
+        () => `etcd does not accept writes:\n${node.output()}`,
       );
     }
 
@@ -164,7 +165,7 @@ export function followPlansForPods(server: () => Apiserver): void {
     const jobOf = (member: string): PrintedPlan['jobs'][number] =>
       plan.jobs.find((job) => job.step === 'restore' && job.member === member)!;
 
-    test('has a Job for each member, whose pod passes the security checks that the pods of etcd pass', async () => {
+    test('has a Job for each member, whose pod passes the same security checks as the etcd pods', async () => {
       expect(plan.jobs.filter(({ step }) => step === 'restore').map(({ member }) => member)).toEqual(['etcd-0', 'etcd-1', 'etcd-2']);
       const level = await levelOf(server(), podOfSet(await statefulSet(), 'etcd-0'));
       expect(level).toBe('restricted');
@@ -175,12 +176,12 @@ export function followPlansForPods(server: () => Apiserver): void {
       }
     });
 
-    test('loses the disks of two members, and comes back by the commands of the plan', async () => {
+    test('loses the disks of two members, and is recovered with the commands of the plan', async () => {
       const disk = node.claim('data-etcd-2');
       const { uid, gid } = statSync(join(disk, 'data'));
       const old = (): readonly string[] => readdirSync(disk).filter((name) => name.startsWith('data.before-restore-'));
       for (const { name, commands } of plan.steps) {
-        // A plan for bitnami's chart begins before that, with a backup.
+        // A plan for the Bitnami chart starts with a backup before this step.
         if (name === 'pause-gitops') await loseMajority();
         if (name === 'restore') await refuseWhileInUse();
         if (name === 'clean-up') {
@@ -198,12 +199,12 @@ export function followPlansForPods(server: () => Apiserver): void {
       for (const member of ['etcd-0', 'etcd-1']) removeFolder(join(node.claim(`data-${member}`), 'data'));
       await node.paste(
         `${kubectl} delete pod etcd-0 etcd-1`,
-        // The plan has to take this back before it stops the pods.
+        // The plan must revert this before it stops the pods.
         `${kubectl} patch statefulset/etcd -p '{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenScaled":"Delete"}}}'`,
       );
     }
 
-    /** A pod that the API server does not count among those of the StatefulSet, such as one that a person has started. */
+    /** Asserts that the restore is refused while a pod outside the StatefulSet uses the volume, such as a pod that an operator started. */
     async function refuseWhileInUse(): Promise<void> {
       const disk = node.claim('data-etcd-2');
       const { spec } = podOfSet(await statefulSet(), 'etcd-2');
@@ -228,13 +229,13 @@ export function followPlansForPods(server: () => Apiserver): void {
 
 const LEVELS = ['restricted', 'baseline', 'privileged'] as const;
 
-/** The strictest Pod Security Standard whose namespace takes such a pod. */
+/** Returns the strictest Pod Security Standard whose namespace admits such a pod. */
 async function levelOf(server: Apiserver, { spec }: { readonly spec?: object }): Promise<string> {
   const pod = JSON.stringify({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'tried' }, spec });
   for (const level of LEVELS) {
     const { status, body } = await server.post(`/api/v1/namespaces/${level}/pods?dryRun=All&fieldValidation=Strict`, pod);
     if (status === 201) return level;
-    if (!JSON.stringify(body).includes('violates PodSecurity')) throw new Error(`the API server refuses the pod: ${JSON.stringify(body)}`);
+    if (!JSON.stringify(body).includes('violates PodSecurity')) throw new Error(`the API server rejects the pod: ${JSON.stringify(body)}`);
   }
-  throw new Error('no namespace takes the pod');
+  throw new Error('no namespace admits the pod');
 }

@@ -1,5 +1,8 @@
 // @programs etcd etcd-3.6
-/** What can be special about the disk that is left. `npm test` has one round on the oldest and the newest etcd in survivor.test.ts. */
+/**
+ * Tests special cases of the surviving disk. `npm test` runs only the basic case in survivor.test.ts, on the oldest and
+ * the newest etcd.
+ */
 import { closeSync, mkdirSync, openSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -84,14 +87,14 @@ async function expectAll(options: ClusterOptions, restoring: Restoring = {}, pic
   } else expect(await missingWrites(rpc, noted)).toEqual([]);
 }
 
-describe.runIf(isEveryVariantTested())('the data of a member comes back', () => {
-  test.each(minorsUnderTest())('with entries of etcd %s that no majority had taken', async (minor) => {
+describe.runIf(isEveryVariantTested())('the data of a member is recovered', () => {
+  test.each(minorsUnderTest())('with uncommitted entries of etcd %s', async (minor) => {
     await using cluster = await startCluster({ minor, members: 3 });
     const leader = await cluster.leader();
     for (const member of cluster.members) if (member !== leader) member.pause();
-    // Their threads stop one after the other.
+    // The threads of the paused members do not all stop immediately.
     await delay(30);
-    // The leader writes it to its log, and waits for the others in vain.
+    // The leader appends the entry to its log, but the followers never acknowledge it.
     const late = await leader.rpc.call('etcdserverpb.KV/Put', encode([1, 'late'], [2, 'x']), { timeoutMs: 1_000 }).catch(() => undefined);
     expect(late).toBeUndefined();
     await Promise.all(cluster.members.map((member) => member.kill('SIGKILL')));
@@ -120,7 +123,7 @@ describe.runIf(isEveryVariantTested())('the data of a member comes back', () => 
     expect(await missingWrites(running.members[0]!.rpc, noted)).toEqual([]);
   });
 
-  test('which runs, with TLS, until the plan stops it', async () => {
+  test('while the member runs with TLS, until the plan stops it', async () => {
     const { tls } = writeCertificates(folder, { clientCertRequired: true });
     const shell = shellWith(MINOR, join(folder, 'running'));
     await using cluster = await startCluster({ minor: MINOR, members: 3, tls });
@@ -133,17 +136,17 @@ describe.runIf(isEveryVariantTested())('the data of a member comes back', () => 
     for (const { dataDir } of lost) rmSync(dataDir, { recursive: true });
     await writer.stop();
     const plan = await planFor(cluster, shell, flags);
-    expect(plan.newest.why).toMatch(/^the data of m1, which still runs, is .* backup /);
+    expect(plan.newest.why).toMatch(/^the data of m1, which is still running, is .* backup /);
     expect(plan.steps.slice(0, 5).map(({ name }) => name)).toEqual(['safety-copy', 'stop-clients', 'stop-others', 'stop-etcd', 'save']);
     const server = `--cert-file ${tls.serverCertFile} --key-file ${tls.serverKeyFile} --trusted-ca-file ${tls.caFile} --client-cert-auth`;
     await using restored = await follow(plan, shell, { stop: () => m1!.stop(), flags: server, tls });
-    // Without the others, it cannot have more than it had taken from them.
+    // The survivor only has the writes that were replicated to it before the other members were lost.
     const missing = await missingWrites(restored.rpc, writer.noted);
     const newest = BigInt(plan.newest.sources[0]!.revision);
     expect(missing.filter(({ revision }) => revision <= newest)).toEqual([]);
   });
 
-  test('and a restore of an older backup over it says so', async () => {
+  test('and a restore of an older backup over it warns about the newer data', async () => {
     const store = join(folder, 'older');
     await using cluster = await startCluster({ minor: MINOR });
     expect(await called(['backup', '--endpoints', cluster.endpoints[0]!, '--to', store])).toMatchObject({ code: 0 });
@@ -154,7 +157,7 @@ describe.runIf(isEveryVariantTested())('the data of a member comes back', () => 
     expect(answer).toMatchObject({ code: 0, stderr: expect.stringMatching(/NEWER DATA EXISTS: the disk of m1 .* the backup/) as string });
   });
 
-  test('from recorded changes, if all disks are lost', async () => {
+  test('from the change log, if all disks are lost', async () => {
     const store = join(folder, 'recorded');
     await using cluster = await startCluster({ minor: MINOR });
     const backup = await called(['backup', '--endpoints', cluster.endpoints[0]!, '--to', store, '--json']);
@@ -178,11 +181,11 @@ describe.runIf(isEveryVariantTested())('the data of a member comes back', () => 
     expect(plan.members[0]!.restore).toContain(`--revision ${last}`);
   });
 
-  test('with users and passwords', () => expectAll({ minor: MINOR, auth: true }));
+  test('with authentication enabled', () => expectAll({ minor: MINOR, auth: true }));
 
-  test('of a learner', () => expectAll({ minor: MINOR, learner: true }, {}, -1));
+  test('from a learner', () => expectAll({ minor: MINOR, learner: true }, {}, -1));
 
-  test('with a log in a directory of its own, which must be named', async () => {
+  test('with a separate WAL directory, which must be specified', async () => {
     const walDir = join(folder, 'own-wal');
     await using cluster = await startCluster({ minor: MINOR, flags: [`--wal-dir=${walDir}`] });
     const noted = await written(cluster);
@@ -194,7 +197,7 @@ describe.runIf(isEveryVariantTested())('the data of a member comes back', () => 
     expect(await missingWrites(running.members[0]!.rpc, noted)).toEqual([]);
   });
 
-  test('up to a record that was torn', async () => {
+  test('up to a torn record', async () => {
     await using cluster = await startCluster({ minor: MINOR });
     const [member] = cluster.members;
     await cluster.etcdctl(['put', 'before', 'x']);
@@ -210,7 +213,7 @@ describe.runIf(isEveryVariantTested())('the data of a member comes back', () => 
     expect(await running.etcdctl(['get', 'before', '--print-value-only'])).toContain('x');
   });
 
-  test('but not from a directory whose restore was never finished, nor from one whose log has lost its start', async () => {
+  test('but not from a directory with an unfinished restore, or whose log has lost its start', async () => {
     await using cluster = await startCluster({ minor: MINOR });
     await written(cluster);
     const { dataDir } = cluster.members[0]!;
@@ -224,6 +227,6 @@ describe.runIf(isEveryVariantTested())('the data of a member comes back', () => 
     const frames = [record(CRC), record(METADATA, Buffer.concat([id(1, 7), id(2, 9)])), record(ENTRY, emptyEntry(2, 100_000))];
     writeFileSync(join(wal, `${'0'.repeat(15)}9-${(100_000).toString(16).padStart(16, '0')}.wal`), Buffer.concat(frames));
     const { answer } = await restore(dataDir);
-    expect(answer).toMatchObject({ code: 14, stdout: expect.stringMatching(/the log begins only at 100000/) as string });
+    expect(answer).toMatchObject({ code: 14, stdout: expect.stringMatching(/the log starts at entry 100000/) as string });
   });
 });

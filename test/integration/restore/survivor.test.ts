@@ -1,5 +1,5 @@
 // @programs etcd
-/** All members are killed under load, and a disk is lost. What the newest disk that is left holds must come back. */
+/** All members are killed under load, and one disk is lost. The data on the newest surviving disk must be recovered. */
 import { readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -11,7 +11,7 @@ import { missingWrites, startNotedWriter } from '../../support/noted-writer.ts';
 import { until } from '../../support/processes.ts';
 import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 
-/** Names, sizes and times of all files. */
+/** Returns the names, sizes and modification times of all files. */
 function stateOf(directory: string): unknown {
   const names = readdirSync(directory, { recursive: true, encoding: 'utf8' }).toSorted();
   return names.map((name) => {
@@ -20,7 +20,7 @@ function stateOf(directory: string): unknown {
   });
 }
 
-test.each(minorsUnderTest())('the printed plan brings back every acknowledged write of etcd %s from the newest disk', async (minor) => {
+test.each(minorsUnderTest())('the printed plan recovers every acknowledged write of etcd %s from the newest disk', async (minor) => {
   const folder = temporaryFolder('survivor');
   const shell = shellWith(minor, folder);
   await using cluster = await startCluster({ minor, members: 3 });

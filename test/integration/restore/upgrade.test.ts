@@ -1,7 +1,7 @@
 // @programs etcd-3.4 etcd-3.5 etcd-3.6 etcd-3.7
 /**
- * Restored clusters that are upgraded afterwards, one member after the other. 3.4 and 3.5 load their members from the v2 store, 3.6 from the bucket `members` alone:
- * whatever a restore left there of the old cluster comes back years later.
+ * Tests rolling upgrades of restored clusters. etcd 3.4 and 3.5 load their members from the v2 store, but 3.6 only from
+ * the bucket `members`. Any old member that a restore left in that bucket would reappear years later.
  */
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
@@ -33,11 +33,11 @@ async function listed(cluster: RestoredCluster, index: number): Promise<unknown[
 describe.each<[string, Builder, number]>([
   ['etcd-warden', 'native', 3],
   ["etcd's own tool", 'etcdutl', 1],
-])('made by %s', (_who, builder, count) => {
-  test('3.4 -> 3.5 -> 3.6 -> 3.7: the members are exactly those of the restore, on every one of them', async () => {
+])('a cluster built by %s', (_who, builder, count) => {
+  test('3.4 -> 3.5 -> 3.6 -> 3.7: every member lists exactly the restored members', async () => {
     const file = join(folder, `${builder}.db`);
     {
-      // Three members of other names and addresses, of which nothing must be left.
+      // The source has three members with different names and addresses. None of them may remain.
       await using source = await startCluster({ minor: '3.4', members: 3 });
       await source.fill({ keys: 200, valueBytes: 100 });
       await source.etcdctl(['put', 'kept', 'value']);
@@ -51,10 +51,11 @@ describe.each<[string, Builder, number]>([
     expect(await checkRestored({ record, access: cluster.access(), signal, progress: () => {} })).toMatchObject({ outcome: 'restored' });
     for (const minor of ['3.5', '3.6', '3.7'] as const) {
       await cluster.upgrade(minor);
-      // What 3.4 wrote into its log for each look at /health, 3.6 refuses to replay; with any etcd, restored or not, a snapshot of raft must lie between.
+      // etcd 3.6 refuses to replay the entries that 3.4 logs for each /health probe. Every cluster, restored or not,
+      // needs a Raft snapshot in between.
       for (let index = 0; index < 15; index++) await cluster.etcdctl(['put', 'turn', `${minor}-${index}`]);
       for (const index of named.keys()) expect(await listed(cluster, index), `${minor}, member ${index}`).toEqual(expected);
-      // The same data as on the day of the restore.
+      // The data at the restored revision is unchanged.
       for (const { client } of named) expect((await hashAt(client, BigInt(record.revision))).hash, minor).toBe(record.hash);
     }
     expect(await checkRestored({ record, access: cluster.access(), signal, progress: () => {} })).toMatchObject({ outcome: 'restored' });

@@ -1,5 +1,5 @@
 // @programs etcd
-/** Which release of etcd starts on the backup of which other one: every pair that a restore accepts. */
+/** Tests that etcd starts on the backup of another release, for every pair of releases that a restore accepts. */
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { chooseMinor } from '../../../src/restore/versions.ts';
@@ -29,7 +29,7 @@ function accepts(from: EtcdMinor, to: EtcdMinor): boolean {
 describe.each(minorsUnderTest())('a snapshot of etcd %s', (from) => {
   const later = ETCD_MINORS.filter((to) => to >= from);
 
-  test('is restored for the same release and for every later one, and for none before', async () => {
+  test('can be restored for the same or any later release, but not for an earlier one', async () => {
     expect(ETCD_MINORS.filter((to) => accepts(from, to))).toEqual(later);
     const file = join(folder, `${from}.db`);
     {
@@ -47,7 +47,7 @@ describe.each(minorsUnderTest())('a snapshot of etcd %s', (from) => {
         expect(check, `${to}, ${builder}`).toMatchObject({ outcome: 'restored' });
         expect(await restored.etcdctl(['get', 'kept', '--print-value-only'])).toBe('value\n');
         expect(await restored.etcdctl(['put', 'kept', 'later'])).toBe('OK\n');
-        // It lives on as any other: compacted, defragmented, killed and started again.
+        // The member keeps working after a compaction, a defragmentation, a kill and a restart.
         const [member] = restored.members;
         await restored.etcdctl(['compact', String((await member!.status()).revision)]);
         await restored.etcdctl(['defrag']);

@@ -1,5 +1,5 @@
 // @programs etcd
-/** The log and the .snap file of a restored member, held against those of etcd's own tool of every release. */
+/** Compares the WAL and the .snap file of a restored member with those that etcd's own tool writes, for every release. */
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
@@ -25,7 +25,7 @@ let snapshot: string;
 beforeAll(async () => {
   folder = temporaryFolder('wal');
   snapshot = join(folder, 'snapshot.db');
-  // Every later release takes a snapshot of 3.4.
+  // Every later release can restore a 3.4 snapshot.
   await using cluster = await startCluster({ minor: '3.4', members: 1 });
   await cluster.etcdctl(['put', 'a', 'b']);
   await cluster.etcdctl(['snapshot', 'save', snapshot]);
@@ -33,10 +33,10 @@ beforeAll(async () => {
 });
 
 describe.each(minorsUnderTest())('etcd %s', (minor) => {
-  test.each([1, 2, 3, 5])('the log and the .snap file of each of %i members are those that its own tool writes', async (count) => {
+  test.each([1, 2, 3, 5])("the WAL and the .snap file of each of %i members match those of etcd's own tool", async (count) => {
     const cluster = newCluster(parseInitialCluster(CLUSTERS[count]!), TOKEN);
     expect(cluster.members).toHaveLength(count);
-    // The log differs from member to member in the id alone: the first and the last show that it is the right one.
+    // The WALs differ only in the member ID, so checking the first and the last member is enough.
     for (const member of new Set([cluster.members[0]!, cluster.members.at(-1)!])) {
       const dataDir = join(folder, `${minor}-${count}-${member.id}`);
       await restoreWithTool(minor, count, member.name, member.peerUrls, dataDir);
@@ -71,7 +71,7 @@ async function restoreWithTool(minor: EtcdMinor, count: number, name: string, pe
 
 const END = '"CurrentVersion":2}';
 
-/** What etcd reads of it: the metadata byte for byte, and of the v2 store who the members are. */
+/** Returns the parts that etcd reads: the exact metadata bytes, and the members in the v2 store. */
 function partsOfSnap(file: Buffer): unknown {
   const end = file.lastIndexOf(END) + END.length;
   const store = JSON.parse(file.subarray(file.indexOf('{"Root"'), end).toString()) as {
@@ -94,7 +94,7 @@ interface Node {
   readonly Children: Readonly<Record<string, Node>> | null;
 }
 
-/** 3.7 numbers the members in the order of a Go map, another one in every run. */
+/** Drops the indexes, because etcd 3.7 numbers the members in Go map order, which differs in every run. */
 function withoutIndexes({ Path, ExpireTime, Value, Children }: Node): unknown {
   const children = Children === null ? null : Object.entries(Children).map(([name, child]) => [name, withoutIndexes(child)]);
   return { Path, ExpireTime, Value, children: children?.toSorted(([a], [b]) => (String(a) < String(b) ? -1 : 1)) ?? null };
