@@ -1,16 +1,16 @@
 import { ALERT_GROUPS } from '../../tools/monitoring/alerts.ts';
 import { isEveryVariantTested } from '../../tools/programs.ts';
 
-/** Prometheus evaluates rules each minute by default. Longer steps are quicker, but miss a short gap that would start `for` anew. */
+/** Prometheus evaluates rules every minute by default. A longer interval is faster, but misses a short gap that would reset `for`. */
 export const EVALUATION_INTERVAL = isEveryVariantTested() ? '1m' : '5m';
 
-/** For each alert series on which it fires, and some on which it stays quiet, as promtool writes them; a sample each minute. */
+/** Each alert has series on which it fires and series on which it does not. They use promtool notation, with one sample per minute. */
 type Series = Readonly<Record<string, string>>;
 
 export interface AlertCase {
   readonly fires: Series;
   readonly quiet: Series;
-  /** When it is looked at; the longest `for` is a day. */
+  /** The evaluation time. The longest `for` is one day. */
   readonly at?: string;
 }
 
@@ -18,13 +18,13 @@ const C = 'cluster="prod",instance="a:9378"';
 const E = 'job="etcd",instance="m1:2381"';
 const LONG = 'x4500';
 
-/** A gauge that is the first value when it fires, and the second when all is well. */
+/** A gauge with one value that fires the alert and one that does not. */
 function gauge(name: string, labels: string, bad: number, good: number): AlertCase {
   const series = `${name}{${labels}}`;
   return { fires: { [series]: `${bad}${LONG}` }, quiet: { [series]: `${good}${LONG}` } };
 }
 
-/** Calls that took up to the bound, one a second. */
+/** A histogram with one call per second, each taking up to the bound. */
 function slow(histogram: string, labels: string, bound: string, quick: string): AlertCase {
   const buckets = (le: string): Series =>
     Object.fromEntries(
@@ -39,7 +39,7 @@ function slow(histogram: string, labels: string, bound: string, quick: string): 
 const AGE = `etcd_warden_backup_max_age_seconds{${C}}`;
 const LAST = `etcd_warden_backup_last_success_timestamp_seconds{${C}}`;
 
-/** It names a kind of certificate that is near its end, if the doctor finds this early for it. */
+/** The alert names the kind of certificate that is about to expire, but only if the doctor reports the finding for it. */
 function certificate(code: string, leftSeconds: number): AlertCase {
   const series = (left: number, found: number): Series => ({
     [`etcd_warden_certificate_expires_timestamp_seconds{${C},certificate="server"}`]: `${6 * 3600 + left}${LONG}`,
@@ -48,7 +48,7 @@ function certificate(code: string, leftSeconds: number): AlertCase {
   return { fires: series(leftSeconds, 1), quiet: series(leftSeconds, 0) };
 }
 
-/** Alerts that only repeat a finding. */
+/** Alerts that only mirror a finding. */
 const FINDING_CASES = Object.fromEntries(
   ALERT_GROUPS.flatMap(({ alerts }) =>
     alerts.flatMap((alert) =>
@@ -84,7 +84,7 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
   EtcdWardenBackupUnproved: {
     at: '60h',
     fires: { [`etcd_warden_backup_last_proved_timestamp_seconds{${C}}`]: `0${LONG}`, [LAST]: '0+60x4500' },
-    // The cluster is silent, which has an alert of its own.
+    // The cluster is unreachable, which has its own alert.
     quiet: { [`etcd_warden_backup_last_proved_timestamp_seconds{${C}}`]: `0${LONG}`, [LAST]: `0${LONG}` },
   },
   EtcdWardenBackupSuspect: gauge('etcd_warden_backup_suspect', C, 1, 0),
@@ -101,7 +101,7 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
   EtcdWardenWatchIncomplete: gauge('etcd_warden_finding', 'instance="a:9378",code="watch-incomplete",verdict="warn"', 1, 0),
   EtcdWardenGenerationUnaccepted: gauge('etcd_warden_generation_unaccepted', C, 1, 0),
   EtcdWardenDiskFull: gauge('etcd_warden_disk_full', C, 1, 0),
-  // The first failure counts, because the counter begins at 0.
+  // The first failure counts, because the counter starts at 0.
   EtcdWardenRetentionFails: {
     fires: { 'etcd_warden_jobs_total{instance="a:9378",verb="prune",outcome="failed"}': '0x100 1x4000' },
     quiet: { 'etcd_warden_jobs_total{instance="a:9378",verb="prune",outcome="failed"}': `1${LONG}` },
@@ -137,7 +137,7 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     fires: { [`etcd_warden_maintenance_refused{${C},rule="member-down"}`]: `1${LONG}` },
     quiet: { [`etcd_warden_maintenance_refused{${C},rule="not-needed"}`]: `1${LONG}` },
   },
-  // One of three is paused: it has no series, and the others have a leader.
+  // One of three members is paused: it has no series, and the other two have a leader.
   EtcdNoLeader: {
     fires: { [`up{${E}}`]: `1${LONG}`, [`etcd_server_has_leader{${E}}`]: `0${LONG}`, 'up{job="etcd",instance="m2:2381"}': `0${LONG}` },
     quiet: { [`up{${E}}`]: `1${LONG}`, [`etcd_server_has_leader{${E}}`]: `1${LONG}`, 'up{job="etcd",instance="m2:2381"}': `0${LONG}` },
@@ -159,7 +159,7 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
   },
   EtcdSlowPeers: {
     fires: { ...SLOW_PEERS, [`up{${E}}`]: `1${LONG}` },
-    // A frozen member is no fault of the network.
+    // A hung member is not a network fault.
     quiet: { ...SLOW_PEERS, [`up{${E}}`]: `1${LONG}`, 'up{job="etcd",instance="m2:2381"}': `0${LONG}` },
   },
   EtcdRequestsFail: {
@@ -183,7 +183,7 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
   },
 };
 
-/** Two daemons export one cluster; the second one stands by and says the same. */
+/** Two daemons export metrics for one cluster. The second is a standby and reports the same values. */
 export function seriesOf(series: Series): { readonly series: string; readonly values: string }[] {
   const own = Object.entries(series).flatMap(([name, values]) =>
     name.includes(C)

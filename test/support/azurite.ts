@@ -14,24 +14,24 @@ const ACCOUNT = 'wardentest';
 const KEY = Buffer.alloc(64, 'etcd-warden').toString('base64');
 
 export interface Azurite extends AsyncDisposable {
-  /** With the account in its path. */
+  /** The path includes the account name. */
   readonly endpoint: string;
   readonly account: string;
   readonly key: string;
-  /** A plain SDK client, to look at the containers with. */
+  /** A plain SDK client for inspecting the containers. */
   readonly client: BlobServiceClient;
   createContainer(name: string): Promise<ContainerClient>;
-  /** How the product reaches it. */
+  /** Returns the store configuration that the product uses to reach it. */
   storeConfig(container: string, prefix?: string, changes?: Partial<AzureStoreConfig>): AzureStoreConfig;
   stop(): Promise<void>;
 }
 
 export interface AzuriteOptions {
-  /** Needed for logins with tokens. */
+  /** Required for token authentication. */
   readonly tls?: Pick<ClusterTls, 'caFile' | 'serverCertFile' | 'serverKeyFile'>;
 }
 
-/** The emulator of Azure Blob Storage, on loopback, with its data in a temporary folder. */
+/** Starts the Azure Blob Storage emulator on loopback, with its data in a temporary directory. */
 export async function startAzurite({ tls }: AzuriteOptions = {}): Promise<Azurite> {
   const folder = temporaryFolder('azurite');
   const [port] = (await freePorts(1)) as [number];
@@ -43,7 +43,7 @@ export async function startAzurite({ tls }: AzuriteOptions = {}): Promise<Azurit
   });
   const endpoint = `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${port}/${ACCOUNT}`;
   const options = { retryOptions: { maxTries: 1 }, ...(tls === undefined ? {} : { agent: new Agent({ ca: readFileSync(tls.caFile) }) }) };
-  // It refuses versions of the service that are newer than itself, as Azure does.
+  // Like Azure, Azurite rejects service versions newer than its own.
   const client = new BlobServiceClient(endpoint, pipelineFor(new StorageSharedKeyCredential(ACCOUNT, KEY), versionFor('Cold'), options));
 
   async function stop(): Promise<void> {
@@ -54,10 +54,10 @@ export async function startAzurite({ tls }: AzuriteOptions = {}): Promise<Azurit
   try {
     await until(
       () => {
-        if (running.result() !== undefined) throw new Error(`azurite ended:\n${running.output()}`);
+        if (running.result() !== undefined) throw new Error(`azurite exited:\n${running.output()}`);
         return running.output().includes('successfully listens');
       },
-      () => `azurite does not answer:\n${running.output()}`,
+      () => `azurite does not respond:\n${running.output()}`,
     );
   } catch (error) {
     await stop();
@@ -79,7 +79,7 @@ export async function startAzurite({ tls }: AzuriteOptions = {}): Promise<Azurit
   };
 }
 
-/** The defaults of the product's option table, but for the address. */
+/** Returns the defaults from the product's option table, except for the address. */
 export function azureConfig(
   endpoint: string,
   changes: Partial<AzureStoreConfig> & Pick<AzureStoreConfig, 'container' | 'prefix'>,

@@ -7,7 +7,7 @@ import type { MemoryStore } from './memory-store.ts';
 
 const random = seededBytes(7);
 
-/** Puts a whole backup into each store, as a finished backup leaves it: data of the announced length and the manifest. */
+/** Writes a complete backup to each store: data of the declared length, and the manifest. */
 export function seedBackup(stores: readonly MemoryStore[], fields: ManifestFields = {}): Manifest {
   const manifest = sampleManifest({ stores: stores.map(({ name }) => name), ...fields });
   for (const store of stores) {

@@ -1,6 +1,9 @@
 import { boltFile, type BoltFile } from './bolt-file.ts';
 
-/** A file with all that can be damaged: paged, inline and nested buckets, a run of pages, free pages and their list. Little-endian, pages of 1 KiB. */
+/**
+ * A file with every structure that can be damaged: paged, inline and nested buckets, overflow pages, free pages and a
+ * freelist. It is little-endian, with 1 KiB pages.
+ */
 export function fileToDamage(): BoltFile {
   const numbered = (count: number, length: number): [string, string][] =>
     Array.from({ length: count }, (_, i) => [`key-${String(i).padStart(4, '0')}`, `${i}`.padEnd(length, '.')]);
@@ -16,15 +19,15 @@ export function fileToDamage(): BoltFile {
   );
 }
 
-/** Faults of a sound file, one at a time. */
+/** A single fault to inject into an intact file. */
 export interface PlantedDamage {
   readonly what: string;
   readonly plant: (file: BoltFile) => void;
-  /** What is said of it. */
+  /** Matches the reported reason. */
   readonly reason: RegExp;
   readonly page: (file: BoltFile) => number | undefined;
   readonly bucket: readonly string[];
-  /** Whether `bbolt check` finds it too; absent where it reads what is no longer its own memory, or never ends. */
+  /** Whether `bbolt check` also finds the damage. Absent where it reads out of bounds or never finishes. */
   readonly bbolt?: 'finds' | 'overlooks';
 }
 
@@ -41,16 +44,16 @@ export function childrenOf({ bytes, pageSize }: BoltFile, branch: number): numbe
 }
 
 const keyRoot = (file: BoltFile): number => file.bucketRoots.get('key')!;
-/** Some leaf in the middle of bucket `key`. */
+/** A leaf in the middle of bucket `key`. */
 const leaf = (file: BoltFile): number => leavesOf(file, keyRoot(file))[17]!;
-/** A branch of bucket `key` above leaves. */
+/** A branch of bucket `key` whose children are leaves. */
 const branch = (file: BoltFile): number => childrenOf(file, keyRoot(file))[0]!;
-/** Where a page begins, or an offset in it. */
+/** The file offset of a page, or of a position in it. */
 const at = (file: BoltFile, page: number, offset = 0): number => page * file.pageSize + offset;
 const element = (index: number, offset: number): number => 16 + index * 16 + offset;
 const big = (file: BoltFile): number => leavesOf(file, keyRoot(file)).at(-1)!;
 
-/** Where the key of a leaf's element lies in the file. */
+/** The file offset of a leaf element's key. */
 function keyAt(file: BoltFile, page: number, index: number): number {
   const start = at(file, page, element(index, 0));
   return start + file.bytes.readUInt32LE(start + 4);
@@ -66,7 +69,7 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'finds',
   },
   {
-    what: 'a page of a tree with the flags of a list of free pages',
+    what: 'a tree page with freelist flags',
     plant: (f) => f.bytes.writeUInt16LE(0x10, at(f, leaf(f), 8)),
     reason: /flags are 0x10/,
     page: leaf,
@@ -82,7 +85,7 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'finds',
   },
   {
-    what: 'a page with an unknown flag beside its own',
+    what: 'a page with an additional unknown flag',
     plant: (f) => f.bytes.writeUInt16LE(0x42, at(f, leaf(f), 8)),
     reason: /flags are 0x42/,
     page: leaf,
@@ -97,14 +100,14 @@ export const PLANTED: readonly PlantedDamage[] = [
     bucket: KEY,
   },
   {
-    what: 'a run beyond the end',
+    what: 'overflow pages beyond the end',
     plant: (f) => f.bytes.writeUInt32LE(1_000_000, at(f, leaf(f), 12)),
     reason: /declares 1000000 more pages/,
     page: leaf,
     bucket: KEY,
   },
   {
-    what: 'a run that overlaps the next page',
+    what: 'overflow pages that overlap the next page',
     plant: (f) => f.bytes.writeUInt32LE(1, at(f, childrenOf(f, branch(f))[0]!, 12)),
     reason: /used twice|need 1 at most/,
     page: (f) => childrenOf(f, branch(f))[0]!,
@@ -112,12 +115,12 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'finds',
   },
   {
-    what: 'a run that is too short for its value',
+    what: 'too few overflow pages for a value',
     plant: (f) => f.bytes.writeUInt32LE(1, at(f, big(f), 12)),
     reason: /ends after its 2048 bytes/,
     page: big,
     bucket: KEY,
-    bbolt: 'finds', // as pages that nothing uses
+    bbolt: 'finds', // as unreachable pages
   },
   {
     what: 'a child beyond the end',
@@ -151,7 +154,7 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'finds',
   },
   {
-    what: 'a child that is the list of free pages',
+    what: 'a child that is the freelist page',
     plant: (f) => f.bytes.writeBigUInt64LE(BigInt(f.freelist!), at(f, branch(f), element(2, 8))),
     reason: /flags are 0x10/,
     page: (f) => f.freelist,
@@ -159,7 +162,7 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'finds',
   },
   {
-    what: 'two buckets with one tree',
+    what: 'two buckets that share a tree',
     plant: (f) => f.bytes.writeBigUInt64LE(BigInt(keyRoot(f)), f.bytes.lastIndexOf('outer') + 5),
     reason: /used twice/,
     page: keyRoot,
@@ -167,7 +170,7 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'finds',
   },
   {
-    what: 'a bucket whose tree is a page beyond the end',
+    what: 'a bucket whose root page is beyond the end',
     plant: (f) => f.bytes.writeBigUInt64LE(77_777n, f.bytes.lastIndexOf('outer') + 5),
     reason: /points to it, but only pages 2 to/,
     page: () => 77_777,
@@ -175,7 +178,7 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'finds',
   },
   {
-    what: 'an element outside of its page',
+    what: 'an element outside its page',
     plant: (f) => f.bytes.writeUInt32LE(0xfffff, at(f, leaf(f), element(0, 4))),
     reason: /element 0 .* is not inside/,
     page: leaf,
@@ -196,7 +199,7 @@ export const PLANTED: readonly PlantedDamage[] = [
     bucket: KEY,
   },
   {
-    what: 'an element in the table of elements',
+    what: 'an element inside the element table',
     plant: (f) => f.bytes.writeUInt32LE(16, at(f, leaf(f), element(0, 4))),
     reason: /after the table of elements/,
     page: leaf,
@@ -212,7 +215,7 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'overlooks',
   },
   {
-    what: 'flags of an element that no version knows',
+    what: 'unknown element flags',
     plant: (f) => f.bytes.writeUInt32LE(0x100, at(f, leaf(f), element(4, 0))),
     reason: /element 4 has the unknown flags 0x100/,
     page: leaf,
@@ -236,7 +239,7 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'finds',
   },
   {
-    what: 'a first key below what the parent says',
+    what: 'a first key below its key in the parent',
     plant: (f) => f.bytes.write('a', keyAt(f, leaf(f), 0)),
     reason: /first key is less than its key in the parent/,
     page: leaf,
@@ -252,7 +255,7 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'finds',
   },
   {
-    what: 'keys of a branch out of order',
+    what: 'branch keys out of order',
     plant(f) {
       const start = at(f, branch(f), element(3, 0));
       f.bytes.write('z', start + f.bytes.readUInt32LE(start));
@@ -263,7 +266,7 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'finds',
   },
   {
-    what: 'a first key of a branch below what its parent says',
+    what: 'a first branch key below its key in the parent',
     plant(f) {
       const second = childrenOf(f, keyRoot(f))[1]!;
       const start = at(f, second, element(0, 0));
@@ -275,7 +278,7 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'finds',
   },
   {
-    what: 'a last key of a branch that belongs to the next',
+    what: 'a last branch key that belongs to the next branch',
     plant(f) {
       const start = at(f, branch(f), element(7, 0));
       f.bytes.write('z', start + f.bytes.readUInt32LE(start));
@@ -294,7 +297,7 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'finds', // as a key out of range
   },
   {
-    what: 'a branch element outside of its page',
+    what: 'a branch element outside its page',
     plant: (f) => f.bytes.writeUInt32LE(0xfffff, at(f, branch(f), element(1, 0))),
     reason: /element 1 .* is not inside/,
     page: branch,
@@ -306,7 +309,7 @@ export const PLANTED: readonly PlantedDamage[] = [
     reason: /without children/,
     page: branch,
     bucket: KEY,
-    bbolt: 'finds', // as pages that nothing uses
+    bbolt: 'finds', // as unreachable pages
   },
   {
     what: 'an empty leaf below a branch',
@@ -365,10 +368,10 @@ export const PLANTED: readonly PlantedDamage[] = [
     reason: /lists page 1000000 as free, which the database does not have/,
     page: (f) => f.freelist,
     bucket: [],
-    bbolt: 'finds', // as a page that nothing uses
+    bbolt: 'finds', // as an unreachable page
   },
   {
-    what: 'a list of free pages with other flags',
+    what: 'a freelist with the wrong flags',
     plant: (f) => f.bytes.writeUInt16LE(2, at(f, f.freelist!, 8)),
     reason: /flags are 0x2, the list of free pages has 0x10/,
     page: (f) => f.freelist,
@@ -376,28 +379,28 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'finds',
   },
   {
-    what: 'a list of free pages with another id',
+    what: 'a freelist with the wrong ID',
     plant: (f) => f.bytes.writeBigUInt64LE(5n, at(f, f.freelist!)),
     reason: /says that it is page 5/,
     page: (f) => f.freelist,
     bucket: [],
   },
   {
-    what: 'a list of free pages beyond the end',
+    what: 'a freelist beyond the end',
     plant: (f) => f.bytes.writeUInt32LE(1_000_000, at(f, f.freelist!, 12)),
     reason: /declares 1000000 more pages/,
     page: (f) => f.freelist,
     bucket: [],
   },
   {
-    what: 'more free pages than the list has room for',
+    what: 'more free pages than fit in the freelist',
     plant: (f) => f.bytes.writeUInt16LE(5000, at(f, f.freelist!, 10)),
     reason: /5000 free pages do not fit/,
     page: (f) => f.freelist,
     bucket: [],
   },
   {
-    what: 'a list of free pages that is no page of the database',
+    what: 'a freelist that is not a data page',
     plant(f) {
       for (const page of [0, 1] as const) {
         f.bytes.writeBigUInt64LE(1n, at(f, page, 48));
@@ -410,7 +413,7 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'finds',
   },
   {
-    what: 'the older meta page invalid',
+    what: 'an invalid older meta page',
     plant: (f) => f.bytes.writeUInt8(1, at(f, 1, 72)),
     reason: /not a valid meta page/,
     page: () => 1,
@@ -418,7 +421,7 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'overlooks',
   },
   {
-    what: 'a meta page with another id',
+    what: 'a meta page with the wrong ID',
     plant: (f) => f.bytes.writeUInt8(7, at(f, 1, 0)),
     reason: /says that it is page 7/,
     page: () => 1,
@@ -426,7 +429,7 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'finds',
   },
   {
-    what: 'a meta page with other flags',
+    what: 'a meta page with the wrong flags',
     plant: (f) => f.bytes.writeUInt16LE(2, at(f, 0, 8)),
     reason: /a meta page has 0x4/,
     page: () => 0,
@@ -434,7 +437,7 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'overlooks',
   },
   {
-    what: 'flags of the database, which has none',
+    what: 'nonzero database flags',
     plant(f) {
       f.bytes.writeUInt32LE(1, at(f, 0, 28));
       f.seal(0);
@@ -445,7 +448,7 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'overlooks',
   },
   {
-    what: 'a tree of buckets beyond the end',
+    what: 'a root bucket beyond the end',
     plant(f) {
       for (const page of [0, 1] as const) {
         f.bytes.writeBigUInt64LE(77_777n, at(f, page, 32));
@@ -458,20 +461,20 @@ export const PLANTED: readonly PlantedDamage[] = [
     bbolt: 'finds',
   },
   {
-    what: 'a bucket that is none any more',
+    what: 'a bucket that has lost its bucket flag',
     plant: (f) => f.bytes.writeUInt32LE(0, at(f, f.root, element(1, 0))),
     reason: /element 1 is not a bucket/,
     page: (f) => f.root,
     bucket: [],
-    bbolt: 'finds', // as pages that nothing uses
+    bbolt: 'finds', // as unreachable pages
   },
   {
-    what: 'a tree of buckets that has lost its count',
+    what: 'a root bucket that has lost its count',
     plant: (f) => f.bytes.writeUInt16LE(0, at(f, f.root, 10)),
     reason: /count is 0, but it holds elements/,
     page: (f) => f.root,
     bucket: [],
-    bbolt: 'finds', // as pages that nothing uses
+    bbolt: 'finds', // as unreachable pages
   },
   {
     what: 'an inline bucket that has lost its count',

@@ -4,27 +4,27 @@ import { fnv1a64 } from '../../src/boltdb/meta.ts';
 export interface BoltFileOptions {
   readonly pageSize?: number;
   readonly bigEndian?: boolean;
-  /** Buckets of at most this many bytes lie inside the root leaf, as in files of etcd; 0 = none does. */
+  /** Buckets of at most this many bytes are stored inline in the root leaf, as in etcd files. 0 disables inlining. */
   readonly inlineBytes?: number;
-  /** Entries in a leaf and children in a branch, at most; 2 or more. */
+  /** The maximum number of entries per leaf and children per branch; at least 2. */
   readonly fanout?: number;
-  /** A key of the root tree that is no bucket. */
+  /** A key in the root tree that is not a bucket. */
   readonly plainRootKey?: string;
-  /** The list of free pages: not stored, as etcd does on Linux; stored; or stored with its count in the form that more than 65 534 ids need. */
+  /** The freelist is absent (as etcd writes it on Linux), stored, or stored with the count format that more than 65,534 IDs need. */
   readonly freelist?: 'absent' | 'stored' | 'large';
-  /** How many free pages come before each page. They hold what free pages of real files hold: a page of a tree that was. */
+  /** How many free pages precede each page. As in real files, they hold stale tree pages. */
   readonly gap?: () => number;
 }
 
-/** Page ids of what was written, so that a test can damage it by name. */
+/** The written file with its page IDs, so that a test can damage a specific page. */
 export interface BoltFile {
   readonly bytes: Buffer;
   readonly pageSize: number;
   readonly root: number;
-  /** By name, or by path: `outer/inner`. */
+  /** Keyed by name, or by a path such as `outer/inner`. */
   readonly bucketRoots: ReadonlyMap<string, number>;
   readonly kinds: ReadonlyMap<number, 'branch' | 'leaf'>;
-  /** Undefined when none is stored. */
+  /** Undefined if no freelist is stored. */
   readonly freelist: number | undefined;
   readonly free: readonly number[];
   /** Rewrites the checksum of a meta page after a test has changed it. */
@@ -33,7 +33,7 @@ export interface BoltFile {
 
 export type Entries = readonly (readonly [string | Buffer, string | Buffer])[];
 
-/** A bucket that holds others besides its entries. */
+/** A bucket that contains nested buckets as well as entries. */
 export interface BucketContent {
   readonly entries: Entries;
   readonly buckets: BucketContents;
@@ -41,10 +41,10 @@ export interface BucketContent {
 
 export type BucketContents = Readonly<Record<string, Entries | BucketContent>>;
 
-/** A bbolt file written by hand: sorted entries, leaves first, then branches, as bbolt lays out a new file. For unit tests of readers. */
+/** Builds a bbolt file for unit tests of readers. The layout is that of a new bbolt file: sorted entries, leaves first, then branches. */
 export function boltFile(buckets: BucketContents, options: BoltFileOptions = {}): BoltFile {
   const { pageSize = 1024, bigEndian = false, inlineBytes = pageSize / 4, fanout = 8, freelist = 'absent', gap = () => 0 } = options;
-  // Where a new file has its list of free pages.
+  // A new file has its freelist on this page.
   const free: number[] = [2];
   const pages: (Buffer | undefined)[] = [Buffer.alloc(pageSize), Buffer.alloc(pageSize), Buffer.alloc(pageSize)];
   const kinds = new Map<number, 'branch' | 'leaf'>();
@@ -101,7 +101,7 @@ export function boltFile(buckets: BucketContents, options: BoltFileOptions = {})
     const bytes = Buffer.concat([body, Buffer.alloc(run * pageSize - body.length)]);
     u64(bytes, BigInt(id), 0);
     u32(bytes, run - 1, 12);
-    pages.push(bytes, ...Array.from({ length: run - 1 }, () => undefined)); // the run's bytes stand in its first slot
+    pages.push(bytes, ...Array.from({ length: run - 1 }, () => undefined)); // The first slot holds the bytes of the overflow pages too.
     return id;
   }
 
@@ -178,7 +178,7 @@ export function boltFile(buckets: BucketContents, options: BoltFileOptions = {})
   return { bytes, pageSize, root: rootId, bucketRoots, kinds, freelist: freelistId, free, seal };
 }
 
-/** The bytes as a file; like the contract allows, each read destroys what the one before it returned. */
+/** Exposes the bytes as a file. As the contract allows, each read overwrites the buffer that the previous read returned. */
 export function inMemory(bytes: Buffer): RandomAccess {
   let last: Buffer | undefined;
   return {
@@ -186,7 +186,7 @@ export function inMemory(bytes: Buffer): RandomAccess {
     read(offset, length) {
       last?.fill(0xdd);
       if (offset < 0 || offset + length > bytes.length)
-        return Promise.reject(new Error(`read outside: ${offset}+${length} of ${bytes.length}`));
+        return Promise.reject(new Error(`read out of bounds: ${offset}+${length} of ${bytes.length}`));
       last = Buffer.from(bytes.subarray(offset, offset + length));
       return Promise.resolve(last);
     },

@@ -4,18 +4,18 @@ import { WardenError } from '../../src/errors.ts';
 import { inMemory } from './bolt-file.ts';
 import type { Random } from './random.ts';
 
-/** How much a database holds. */
+/** The number of buckets and entries in a database. */
 export interface Contents {
   readonly buckets: number;
   readonly entries: number;
 }
 
-/** What a file that was changed is called: damaged, or sound with what it then holds. */
+/** The classification of a modified file: damaged, or intact with these contents. */
 export type Outcome = { readonly code: string } | { readonly code: undefined; readonly contents: Contents };
 
 const HEADER = 16;
 
-/** Changes a file as disks, transfers and people do: flips bits, cuts it, moves pages about, mixes it with an older one of its own. */
+/** Corrupts a file as disks, transfers and operators do: flips bits, truncates it, or moves or overwrites pages. */
 export function spoil(bytes: Buffer, pageSize: number, random: Random): Buffer {
   const spoiled = Buffer.from(bytes);
   const pages = Math.floor(bytes.length / pageSize);
@@ -32,7 +32,7 @@ export function spoil(bytes: Buffer, pageSize: number, random: Random): Buffer {
     return spoiled;
   }
   for (let i = random.below(3); i >= 0; i -= 1) {
-    // Headers and tables of elements rather than values: that is where the format can lie.
+    // Prefer headers and element tables to values, because that is where the structure can be wrong.
     const within = kind < 6 ? random.below(HEADER * 5) : random.below(pageSize);
     const at = random.below(pages) * pageSize + within;
     spoiled[at]! ^= 1 << random.below(8);
@@ -41,8 +41,8 @@ export function spoil(bytes: Buffer, pageSize: number, random: Random): Buffer {
 }
 
 /**
- * Checks a file and reads all of it. Fails on whatever is no documented error, on reads outside of the file or larger than it, and on work without end: a tree
- * is read as often as it has pages, not more.
+ * Checks a file and reads all of it. Fails on undocumented errors, on reads that are out of bounds or larger than the
+ * file, and on endless work: the number of reads of a tree is bounded by its page count.
  */
 export async function examine(bytes: Buffer): Promise<Outcome> {
   const inner = inMemory(bytes);
@@ -51,14 +51,14 @@ export async function examine(bytes: Buffer): Promise<Outcome> {
     size: inner.size,
     read(offset: number, length: number) {
       reads += 1;
-      if (reads > 200_000) throw new Error('it reads without end');
+      if (reads > 200_000) throw new Error('the file is read endlessly');
       return inner.read(offset, length);
     },
   };
   const read = await outcomeOf(async () => await contentsOf(await openBolt(file), 0));
   const checked = await outcomeOf(() => check(file));
   if (checked.code !== undefined) return { code: checked.code };
-  if (read.code !== undefined) throw new Error(`it is called sound, and cannot be read: ${read.code}`);
+  if (read.code !== undefined) throw new Error(`the file passes the check but cannot be read: ${read.code}`);
   return { code: undefined, contents: read.value! };
 }
 
@@ -74,7 +74,7 @@ async function outcomeOf<T>(work: () => Promise<T>): Promise<{ readonly code?: s
 async function contentsOf(parent: BucketParent, depth: number): Promise<Contents> {
   let [buckets, entries] = [0, 0];
   for (const name of await parent.bucketKeys()) {
-    // A tree that leads back into itself is endless for a reader, and for `check` to see; a real one is a few deep.
+    // A cyclic tree is endless for a reader, and `check` must detect it. Real buckets are nested only a few levels deep.
     const bucket = depth > 8 ? undefined : await parent.bucket(name);
     if (bucket === undefined) continue;
     const below = await contentsOf(bucket, depth + 1);

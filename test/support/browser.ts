@@ -4,7 +4,7 @@ import { chromium, type Browser, type Page } from 'playwright-core';
 import { program } from '../../tools/programs.ts';
 
 declare global {
-  // The types of playwright-core name these. TypeScript's own ones would declare a browser for the whole project.
+  // The playwright-core types refer to these. TypeScript's DOM library would declare browser globals for the whole project.
   interface Node {}
   interface HTMLElement {}
   interface SVGElement {}
@@ -13,14 +13,14 @@ declare global {
 
 const require = createRequire(import.meta.url);
 
-/** Without a sandbox: root has none, and the pages are our own. */
+/** The sandbox is disabled because it does not work as root, and the pages are our own. */
 export function startBrowser(): Promise<Browser> {
   return chromium.launch({ executablePath: program('chromium'), args: ['--no-sandbox'] });
 }
 
-/** What axe-core finds against the rules of WCAG and its own advice: a sentence for each rule. */
+/** Returns one sentence for each WCAG rule or axe-core best practice that the page violates. */
 export async function accessibilityProblems(page: Page): Promise<string[]> {
-  // evaluate() passes the Content-Security-Policy, a script element would not.
+  // evaluate() is exempt from the Content-Security-Policy, whereas a script element is not.
   await page.evaluate(readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8'));
   const { violations } = await page.evaluate<{ violations: { id: string; nodes: { html: string; failureSummary: string }[] }[] }>(
     'axe.run(document, { resultTypes: ["violations"] })',
@@ -28,7 +28,7 @@ export async function accessibilityProblems(page: Page): Promise<string[]> {
   return violations.map(({ id, nodes }) => `${id}: ${nodes.length} elements, such as ${nodes[0]?.html}: ${nodes[0]?.failureSummary}`);
 }
 
-/** How many pixels the page is wider than its window. */
+/** Returns how many pixels the page is wider than its window. */
 export function sidewaysScroll(page: Page): Promise<number> {
   return page.evaluate('document.documentElement.scrollWidth - document.documentElement.clientWidth');
 }

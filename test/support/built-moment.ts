@@ -1,4 +1,4 @@
-/** Builds the data of a moment from recorded changes, to compare it with what members say. */
+/** Builds the database for a point in time from the change log, to compare it with what the members report. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { decodeStream } from '../../src/archive/decode.ts';
@@ -18,7 +18,7 @@ export interface Base {
   readonly revision: bigint;
 }
 
-/** What a member has now. */
+/** Takes a snapshot of a member's current data. */
 export async function takeBase(cluster: Cluster, folder: string): Promise<Base> {
   const path = join(folder, 'base.db');
   await cluster.etcdctl(['snapshot', 'save', path], { endpoints: cluster.endpoints.slice(0, 1) });
@@ -27,14 +27,14 @@ export async function takeBase(cluster: Cluster, folder: string): Promise<Base> 
   return { db, revision: (await readHead(db)).revision };
 }
 
-/** HashKV of the database that the changes in the store give at the revision; `bytes` is more than it has. */
+/** Returns the HashKV of the database that the store's change log yields at the revision. `bytes` must exceed the database size. */
 export async function builtHash(
   { db: base, revision: from }: Base,
   target: bigint,
   { store, cluster, signal, bytes = 32 * 2 ** 20 }: { store: Store; cluster: string; signal: AbortSignal; bytes?: number },
 ): Promise<number> {
   const chosen = chooseSegments(await listSegments(store, cluster, { signal }), from, target);
-  if (chosen === undefined) throw new Error(`the store has not all changes from ${from} to ${target}`);
+  if (chosen === undefined) throw new Error(`the store does not have all changes from ${from} to ${target}`);
   const pages = Buffer.alloc(bytes);
   const length = await buildAt({
     base,

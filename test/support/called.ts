@@ -10,11 +10,14 @@ export interface Called {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
-  /** Standard output as one JSON document. */
+  /** Parses standard output as one JSON document. */
   json<T = Record<string, unknown>>(): T;
 }
 
-/** Runs a command line in this process, which saves a second of starting on a busy machine; what signals do to it needs a process of its own. */
+/**
+ * Runs a command line in this process, which saves a second of startup on a busy host. Tests of signal handling need a
+ * separate process.
+ */
 export async function called(
   words: readonly string[],
   { env = {}, ask }: { readonly env?: Readonly<Record<string, string>>; readonly ask?: (question: string) => Promise<boolean> } = {},

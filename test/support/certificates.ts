@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import type { ClusterTls } from './cluster.ts';
 
 /**
- * X.509 certificates written by hand, since a machine that runs the tests need not have openssl. RFC 5280, ECDSA on P-256 with SHA-256,
- * just the extensions that Go and Node look at.
+ * Encodes X.509 certificates directly, because the test host may not have openssl. They follow RFC 5280, use ECDSA on
+ * P-256 with SHA-256, and have only the extensions that Go and Node check.
  */
 export interface Issued {
   /** PEM */
@@ -22,7 +22,7 @@ export interface Authority {
 
 export interface IssueOptions {
   readonly commonName: string;
-  /** DNS names and IPv4 addresses it is good for. */
+  /** The DNS names and IPv4 addresses for which the certificate is valid. */
   readonly names?: readonly string[];
   readonly notBefore?: Date;
   readonly notAfter?: Date;
@@ -42,7 +42,7 @@ const OID = {
   clientAuth: '1.3.6.1.5.5.7.3.2',
 } as const;
 
-/** @param intermediate signed by a root that is thrown away, as cert-manager and Vault often give it */
+/** @param intermediate whether the CA is signed by a discarded root, as is common with cert-manager and Vault */
 export function createAuthority(commonName = 'etcd-warden test CA', { intermediate = false } = {}): Authority {
   const root = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const keys = generateKeyPairSync('ec', { namedCurve: 'P-256' });
@@ -92,15 +92,15 @@ export function createAuthority(commonName = 'etcd-warden test CA', { intermedia
 export interface TestCertificates {
   readonly authority: Authority;
   readonly folder: string;
-  /** For startCluster: a server certificate for 127.0.0.1 and localhost, and a client's. */
+  /** For startCluster: a server certificate for 127.0.0.1 and localhost, and a client certificate. */
   readonly tls: ClusterTls;
-  /** Writes a certificate and its key as NAME.crt and NAME.key (0600), over those that are there. */
+  /** Writes a certificate and its key as NAME.crt and NAME.key (0600), overwriting existing files. */
   readonly write: (name: string, issued: Issued) => { certFile: string; keyFile: string };
-  /** Another authority's certificate, which nobody here trusts. */
+  /** The certificate of an unrelated CA that nothing here trusts. */
   readonly strangeCaFile: string;
 }
 
-/** Writes an authority, a server's and a client's certificate into the folder: ca.crt, server.crt, server.key, client.crt, client.key. */
+/** Writes CA, server and client certificates to the directory: ca.crt, server.crt, server.key, client.crt and client.key. */
 export function writeCertificates(folder: string, options: { clientCertRequired?: boolean; clientName?: string } = {}): TestCertificates {
   const authority = createAuthority();
   function write(name: string, issued: Issued): { certFile: string; keyFile: string } {
@@ -114,7 +114,7 @@ export function writeCertificates(folder: string, options: { clientCertRequired?
   const caFile = join(folder, 'ca.crt');
   writeFileSync(caFile, authority.certificate);
   const strangeCaFile = join(folder, 'strange-ca.crt');
-  writeFileSync(strangeCaFile, createAuthority('a strange CA').certificate);
+  writeFileSync(strangeCaFile, createAuthority('an untrusted CA').certificate);
   const server = write('server', authority.issue({ commonName: 'etcd', names: ['127.0.0.1', 'localhost'] }));
   const client = write('client', authority.issue({ commonName: options.clientName ?? 'root' }));
   const tls: ClusterTls = {
@@ -142,7 +142,7 @@ function certify({ issuer, issuerKey, commonName, publicKey, extensions, notBefo
   const now = Date.now();
   const toBeSigned = sequence(
     der(0xa0, integer(Buffer.of(2))), // version 3
-    integer(Buffer.concat([Buffer.of(0x40), randomBytes(15)])), // positive, never the same twice
+    integer(Buffer.concat([Buffer.of(0x40), randomBytes(15)])), // a positive, unique serial number
     algorithm,
     name(issuer),
     sequence(time(notBefore ?? new Date(now - DAY_MS)), time(notAfter ?? new Date(now + 365 * DAY_MS))),
@@ -163,7 +163,7 @@ function alternativeName(value: string): Buffer {
   return isIPv4(value) ? der(0x87, Buffer.from(value.split('.').map(Number))) : der(0x82, Buffer.from(value));
 }
 
-/** SHA-1 of the key's bit string, as RFC 5280 4.2.1.2 proposes; any value would do. */
+/** The SHA-1 of the key's bit string, as RFC 5280 4.2.1.2 suggests. Any value would do. */
 function keyId(key: KeyObject): Buffer {
   return createHash('sha1')
     .update(key.export({ type: 'spki', format: 'der' }))
@@ -182,7 +182,7 @@ function integer(bytes: Buffer): Buffer {
   return der(0x02, bytes);
 }
 
-/** UTCTime, which ends with 2049. */
+/** Encodes a UTCTime, which covers dates through 2049. */
 function time(date: Date): Buffer {
   const digits = date.toISOString().replaceAll(/[-:T]|\.\d+/g, '');
   return der(0x17, Buffer.from(digits.slice(2)));

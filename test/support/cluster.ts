@@ -13,43 +13,46 @@ import { removeFolder, temporaryFolder } from './watchdog.ts';
 import { encode, integer, type Message, messages } from './wire.ts';
 
 export interface ClusterTls extends TlsFiles {
-  /** What the members show; the files of TlsFiles are the client's. */
+  /** The certificate that the members present. The files in TlsFiles belong to the client. */
   readonly serverCertFile: string;
   readonly serverKeyFile: string;
-  /** Members refuse clients without a certificate. */
+  /** Members reject clients without a certificate. */
   readonly clientCertRequired?: boolean;
 }
 
 export interface ClusterOptions {
   readonly minor: EtcdMinor;
-  /** Instead of the programs of that minor: the demo takes whichever etcd there is. */
+  /** Overrides the binaries of that minor version, because the demo uses whichever etcd is installed. */
   readonly programs?: { readonly etcd: string; readonly etcdctl: string };
   readonly members?: 1 | 3 | 5;
-  /** Instead of m1, m2, ... */
+  /** Overrides the default names m1, m2, ... */
   readonly names?: readonly string[];
-  /** Further flags of etcd, for every member. */
+  /** Additional etcd flags for every member. */
   readonly flags?: readonly string[];
   readonly quotaBackendBytes?: number;
   readonly tls?: ClusterTls;
-  /** Switches authentication on, with user root and password root. */
+  /** Enables authentication with user root and password root. */
   readonly auth?: boolean;
   /** Adds one learner. */
   readonly learner?: boolean;
-  /** Members change in the test, and how etcd guards that is not what it tests. True with `learner`. */
+  /** The test changes the membership, but does not test how etcd guards such changes. Implied by `learner`. */
   readonly changing?: boolean;
-  /** Others will vote beside a member that starts alone. */
+  /** More voters will join a member that starts alone. */
   readonly growing?: boolean;
-  /** Where the data folders are made; in memory by default. */
+  /** Where the data directories are created; in memory by default. */
   readonly dataRoot?: string;
-  /** Data that is there already, for a cluster of one member whose name was m1: used in place and never removed. */
+  /** An existing data directory of a single-member cluster whose member is m1. It is used in place and never removed. */
   readonly dataDir?: string;
-  /** How long starting may take; 60 s by default, which is too short for large data. */
+  /** The startup timeout. The default of 60 s is too short for large databases. */
   readonly startTimeoutMs?: number;
-  /** Keep fsync although the data folder is thrown away. */
+  /** Keeps fsync enabled even though the data directory is discarded. */
   readonly fsync?: boolean;
-  /** Clients reach each member through a proxy (`proxyOf`), and find its address in the member list; not with TLS. The tests' own calls go past it. */
+  /**
+   * Clients reach each member through a proxy (`proxyOf`), whose address is in the member list. The tests' own calls
+   * bypass it. Not supported with TLS.
+   */
   readonly proxies?: boolean;
-  /** Members reach each other over wires that `isolate` cuts. */
+  /** Members reach each other over proxied links that `isolate` can cut. */
   readonly wires?: boolean;
 }
 
@@ -61,71 +64,80 @@ export interface EtcdctlOptions {
 
 export interface Cluster extends AsyncDisposable {
   readonly minor: EtcdMinor;
-  /** m1, m2, ... in the order of starting, learners last. */
+  /** m1, m2, ... in start order, with learners last. */
   readonly members: readonly Member[];
   readonly endpoints: readonly string[];
-  /** How the product reaches it. */
+  /** Returns the settings that the product uses to reach the cluster. */
   access(changes?: Partial<ClusterAccess>): ClusterAccess;
   /**
-   * Runs the etcdctl of this minor against every running voter, or those given; logs in where needed. Asks again while an election is under way, as far as
-   * nothing can happen twice. Returns its standard output.
+   * Runs this minor version's etcdctl against all running voters or the given endpoints, and authenticates if needed.
+   * Retries during an election, as long as nothing can be applied twice. Returns the standard output.
    */
   etcdctl(args: readonly string[], options?: EtcdctlOptions): Promise<string>;
-  /** The member that leads now; waits for an election that is under way. */
+  /** Returns the current leader, after waiting for any election in progress. */
   leader(): Promise<Member>;
   followers(): Promise<Member[]>;
   fill(options: FillOptions): Promise<Filled>;
   writer(options?: Parameters<typeof startWriter>[1]): Writer;
   /**
-   * That of a linearizable read at the first member: no write that was answered is missing. The status
-   * of a member tells what this one has applied, which may be less.
+   * Returns the revision of a linearizable read on the first member, so it includes every acknowledged write. A
+   * member's status reports only what that member has applied, which may be less.
    */
   revision(): Promise<bigint>;
   alarms(): Promise<AlarmRecord[]>;
-  /** Raises an alarm without its cause. */
+  /** Raises an alarm without causing its condition. */
   raiseAlarm(type: AlarmRecord['type'], member: Member): Promise<void>;
   disarmAlarms(): Promise<void>;
-  /** One alarm of one member. */
+  /** Disarms one alarm of one member. */
   disarmAlarm(type: AlarmRecord['type'], memberId: bigint): Promise<void>;
-  /** Writes until etcd itself raises NOSPACE; needs a small quotaBackendBytes. @param by new keys, or new values of the same ones */
+  /**
+   * Writes until etcd itself raises NOSPACE. Requires a small quotaBackendBytes.
+   * @param by whether to write new keys, or new values for the same keys
+   */
   exhaustQuota(by?: 'keys' | 'history'): Promise<void>;
   addLearner(): Promise<Member>;
-  /** What clients reach the member through; with `proxies` only. */
+  /** Returns the proxy through which clients reach the member. Requires `proxies`. */
   proxyOf(member: Member): GrpcProxy;
-  /** Cuts the member off from the others while clients still reach it; with `wires` only. Undone by `healNetwork`. */
+  /** Partitions the member from its peers until `healNetwork`; clients still reach it. Requires `wires`. */
   isolate(member: Member): Promise<void>;
-  /** All between the member and the others arrives later, `Infinity` = after `healNetwork`; with `wires` only. */
+  /** Delays all traffic between the member and its peers; `Infinity` holds it until `healNetwork`. Requires `wires`. */
   delayPeers(member: Member, ms: number): Promise<void>;
   healNetwork(): void;
-  /** Makes a learner a voter. */
+  /** Promotes a learner to a voter. */
   promote(learner: Member): Promise<void>;
   stop(): Promise<void>;
 }
 
-/** Flags for tests whose leader must change only when it is asked to: a busy machine can hold up its heartbeats for a second. */
+/** Flags for tests in which the leader must change only on request. A busy host can delay heartbeats by a second. */
 export const LASTING_LEADER: readonly string[] = ['--election-timeout=5000'];
-/** Half a second less for each start. Shorter heartbeats keep an idle member busy. */
+/** Saves half a second per start. Shorter heartbeats would keep an idle member busy. */
 const QUICK_ELECTION: readonly string[] = ['--heartbeat-interval=50', '--election-timeout=250'];
 const ROOT = { user: 'root', password: 'root' };
-/** Simple tokens live for five minutes. */
+/** Simple tokens expire after five minutes. */
 const TOKEN_AGE_MS = 60_000;
-/** NONE, NOSPACE, CORRUPT and GET, ACTIVATE, DEACTIVATE of rpc.proto. */
+/** The enums NONE, NOSPACE, CORRUPT and GET, ACTIVATE, DEACTIVATE are from rpc.proto. */
 const ALARM_TYPES = { NOSPACE: 1, CORRUPT: 2 } as const;
 const ACTIVATE = 1;
 const DEACTIVATE = 2;
 
-/** A real etcd cluster on loopback, healthy when this resolves, gone with all its data at `stop` or when the test process ends. */
+/**
+ * Starts a real etcd cluster on loopback and resolves when it is healthy. The cluster and its data are removed on
+ * `stop` or when the test process exits.
+ */
 export async function startCluster(options: ClusterOptions): Promise<Cluster> {
   try {
     return await start(options);
   } catch (error) {
-    // Data that is there already would not be new a second time.
+    // The first attempt may have modified the existing data.
     if (options.dataDir !== undefined) throw error;
-    // A stranger took a port, or etcd took a peer for unreachable (rafthttp marks it so after a request that failed late, and while both streams last nothing
-    // marks it otherwise): other ports, and connections made anew, are all that helps. Said, so that whoever looks at slow tests knows.
-    process.stderr.write(`a cluster is started anew: ${String(error)}\n`);
+    // Another process took a port, or etcd considers a peer unreachable (rafthttp marks it inactive after a request
+    // that failed late, and nothing resets that while both streams stay open). Only new ports and connections help. The
+    // retry is logged to explain slow tests.
+    process.stderr.write(`retrying the cluster start: ${String(error)}\n`);
     return start(options).catch((again: unknown) => {
-      throw new AggregateError([error, again], `a cluster did not start: ${String(error)}\nNor anew: ${String(again)}`, { cause: error });
+      throw new AggregateError([error, again], `a cluster did not start: ${String(error)}\nThe retry failed too: ${String(again)}`, {
+        cause: error,
+      });
     });
   }
 }
@@ -179,8 +191,9 @@ async function start(options: ClusterOptions): Promise<Cluster> {
   }
 
   /**
-   * etcd changes no membership before the member that is asked has been connected to enough of the others for five seconds (adding, 3.5.30+: to all three of three).
-   * Each knows only of its own connections, so they are asked in turn.
+   * etcd rejects membership changes until the receiving member has been connected to enough peers for five seconds (for
+   * an add on 3.5.30+, all three of three). Each member knows only its own connections, so the members are tried in
+   * turn.
    */
   async function changeMembers(args: readonly string[], given: EtcdctlOptions = {}): Promise<string> {
     let turn = 0;
@@ -191,7 +204,7 @@ async function start(options: ClusterOptions): Promise<Cluster> {
       },
       { reads: false, everyMs: 250 },
     ).catch((error: unknown) => {
-      throw new Error(`${args.slice(0, 2).join(' ')} was refused: ${(error as Error).message}\n${logs()}`, { cause: error });
+      throw new Error(`${args.slice(0, 2).join(' ')} was rejected: ${(error as Error).message}\n${logs()}`, { cause: error });
     });
   }
 
@@ -199,7 +212,7 @@ async function start(options: ClusterOptions): Promise<Cluster> {
     args: readonly string[],
     { endpoints = voting().map((member) => member.direct), timeoutMs, input }: EtcdctlOptions,
   ): Promise<string> {
-    // Its own five seconds are too short for a machine that stands still now and then.
+    // The default of five seconds is too short for a host that occasionally stalls.
     const flags = [`--endpoints=${endpoints.join(',')}`, '--command-timeout=60s'];
     if (tls !== undefined) flags.push(`--cacert=${tls.caFile}`);
     if (tls?.certFile !== undefined) flags.push(`--cert=${tls.certFile}`, `--key=${tls.keyFile}`);
@@ -211,10 +224,10 @@ async function start(options: ClusterOptions): Promise<Cluster> {
     });
   }
 
-  /** What each of them did last, for whoever has to find out why they do not do what they should. */
+  /** Returns the end of each member's log, for diagnosing failures. */
   function logs(): string {
     return members
-      .map((member) => `-- ${member.name} ${member.running() ? 'runs' : 'HAS ENDED'}:\n${member.output().slice(-4_000)}`)
+      .map((member) => `-- ${member.name} ${member.running() ? 'is running' : 'HAS EXITED'}:\n${member.output().slice(-4_000)}`)
       .join('\n');
   }
 
@@ -222,7 +235,7 @@ async function start(options: ClusterOptions): Promise<Cluster> {
     return members.filter((member) => member.running());
   }
 
-  /** Running members that take writes and log-ins. */
+  /** Returns the running members that accept writes and authentication requests. */
   function voting(): Member[] {
     return running().filter((member) => !learners.has(member));
   }
@@ -235,17 +248,17 @@ async function start(options: ClusterOptions): Promise<Cluster> {
     let found: { member: Member; term: bigint } | undefined;
     await until(
       async () => {
-        // A learner may have been promoted meanwhile.
+        // A learner may have been promoted in the meantime.
         const asked = running().map(async (member) => {
-          // A frozen member answers nothing, and one that just lost its leader names none.
+          // A paused member does not respond, and a member that just lost its leader reports none.
           const status = await member.status(2_000).catch(() => undefined);
           return status !== undefined && status.leader === status.memberId ? [{ member, term: status.raftTerm }] : [];
         });
-        // One that is cut off from the others still believes in itself, at an older term.
+        // A partitioned leader still considers itself the leader, but in an older term.
         for (const one of (await Promise.all(asked)).flat()) if (found === undefined || one.term > found.term) found = one;
         return found !== undefined;
       },
-      () => `no member leads:\n${logs()}`,
+      () => `no member is the leader:\n${logs()}`,
     );
     return found!.member;
   }
@@ -257,7 +270,7 @@ async function start(options: ClusterOptions): Promise<Cluster> {
     const learner = launch(where, initialCluster, 'existing');
     members.push(learner);
     learners.add(learner);
-    // A learner refuses the linearizable read of /health, and answers Status as soon as it runs.
+    // A learner rejects the linearizable read behind /health, but responds to Status as soon as it runs.
     await until(
       async () => {
         const status = await learner.status().catch(() => undefined);
@@ -277,7 +290,7 @@ async function start(options: ClusterOptions): Promise<Cluster> {
           () => true,
           (error: Error) => {
             refusal = error.message;
-            // It lags for a moment after it was added.
+            // The learner lags briefly after it is added.
             if (!refusal.includes('in sync with leader')) throw error;
             return false;
           },
@@ -285,23 +298,23 @@ async function start(options: ClusterOptions): Promise<Cluster> {
       () => `${refusal}\n${logs()}`,
       { everyMs: 100 },
     );
-    // The leader answers before the new voter has applied it.
+    // The leader responds before the new voter has applied the change.
     await until(
       async () => !(await learner.status()).isLearner,
-      () => `it does not vote:\n${logs()}`,
+      () => `the learner did not become a voter:\n${logs()}`,
       { everyMs: 50 },
     );
     learners.delete(learner);
   }
 
-  /** Through raft, even where it only asks, so it meets every election. Alarms are armed and disarmed as well when it is done twice. */
+  /** Even a read-only Alarm call goes through raft, so any election affects it. Raising and disarming alarms is idempotent. */
   function alarm(request: Buffer, through?: Member): Promise<Message> {
     return patiently(async () => (through ?? (await leader())).rpc.call('etcdserverpb.Maintenance/Alarm', request));
   }
 
   async function enableAuth(): Promise<void> {
     await etcdctl(['user', 'add', `${ROOT.user}:${ROOT.password}`]);
-    // 3.4 knows no role root before somebody adds it; 3.5+ grants it by itself too, and says so.
+    // 3.4 has no root role until it is added. 3.5+ also grants it automatically and reports that.
     await etcdctl(['role', 'add', 'root']).catch(() => undefined);
     await etcdctl(['user', 'grant-role', 'root', 'root']);
     await etcdctl(['auth', 'enable']);
@@ -318,7 +331,7 @@ async function start(options: ClusterOptions): Promise<Cluster> {
   }
 
   async function newToken(): Promise<string> {
-    let failure = new Error('no member runs');
+    let failure = new Error('no member is running');
     for (const member of voting()) {
       const rpc = connect(member.direct, { tls });
       try {
@@ -378,7 +391,7 @@ async function start(options: ClusterOptions): Promise<Cluster> {
       await etcdctl(['alarm', 'disarm']);
     },
     async exhaustQuota(by = 'keys') {
-      // Below the size at which a filled batch is refused as a whole, so that the database ends near its quota.
+      // Keep batches small enough not to be rejected as a whole, so that the database ends up near its quota.
       for (let round = 0; ; round++) {
         const refused = await fill(connections(), {
           keys: 100,
@@ -398,15 +411,15 @@ async function start(options: ClusterOptions): Promise<Cluster> {
     addLearner,
     proxyOf(member) {
       const proxy = proxies.get(member.name);
-      if (proxy === undefined) throw new Error(`no proxy leads to ${member.name}`);
+      if (proxy === undefined) throw new Error(`${member.name} has no proxy`);
       return proxy;
     },
     async isolate(member) {
-      if (network === undefined) throw new Error('this cluster has no wires that could be cut');
+      if (network === undefined) throw new Error('isolate needs a cluster with the wires option');
       network.isolate(member.name, (await member.status()).memberId);
     },
     async delayPeers(member, ms) {
-      if (network === undefined) throw new Error('this cluster has no wires that could be slow');
+      if (network === undefined) throw new Error('delayPeers needs a cluster with the wires option');
       network.delay(member.name, (await member.status()).memberId, ms);
     },
     healNetwork: () => network?.heal(),
@@ -440,16 +453,16 @@ function commonFlags({
   growing = false,
   flags = [],
 }: ClusterOptions): string[] {
-  // One alone elects itself as soon as its timeout has passed, and cannot lose a vote on a busy machine.
+  // A single member elects itself as soon as its timeout expires, and cannot lose a vote on a busy host.
   const common = changing ? [ANY_TIME] : members === 1 && !growing ? [...QUICK_ELECTION] : [];
   if (quotaBackendBytes !== undefined) common.push(`--quota-backend-bytes=${quotaBackendBytes}`);
-  // The lowest cost: the usual one is 64 times as much work at each login.
+  // Use the lowest cost: the default takes 64 times as much work per authentication.
   if (auth) common.push('--bcrypt-cost=4');
   // 3.4 does not have the flag.
   if (!fsync && minor !== '3.4') common.push('--unsafe-no-fsync');
   if (tls !== undefined) {
     common.push(`--cert-file=${tls.serverCertFile}`, `--key-file=${tls.serverKeyFile}`);
-    // The CA alone would already make etcd demand a certificate of its clients.
+    // Setting the CA alone would make etcd require client certificates.
     if (tls.clientCertRequired === true) common.push(`--trusted-ca-file=${tls.caFile}`, '--client-cert-auth');
   }
   return [...common, ...flags];

@@ -1,4 +1,4 @@
-/** Fakes for tests of the daemon: a clock, jobs, and configurations. */
+/** Fakes for daemon tests: a clock, jobs and configurations. */
 import type { BackupResult } from '../../src/backup/backup.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import type { ClusterConfig, Config, MaintenanceConfig } from '../../src/config/types.ts';
@@ -15,7 +15,7 @@ import type { Logger } from '../../src/telemetry/logger.ts';
 import { createMetrics } from '../../src/telemetry/metrics.ts';
 
 export interface FakeClock extends Clock {
-  /** Wakes sleepers in order, and lets their work finish as far as it needs no more time. */
+  /** Wakes sleepers in order and lets their work run until it needs more time. */
   advance(ms: number): Promise<void>;
   /** Changes only the wall clock. */
   jump(ms: number): void;
@@ -55,10 +55,7 @@ export function fakeClock(startMs: number): FakeClock {
   };
 }
 
-/**
- * Waits until all code has run that needs no more time. Reading a small file may take long on a
- * busy machine.
- */
+/** Waits until all code that needs no more fake time has run. Reading a small file can be slow on a busy host. */
 export async function settle(): Promise<void> {
   for (let quiet = 0; quiet < 12; quiet += 1) {
     await new Promise((resolve) => setImmediate(resolve));
@@ -71,16 +68,16 @@ export interface FakeJob {
   readonly signal: AbortSignal;
   readonly hurry: AbortSignal;
   progress(event: ProgressEvent): void;
-  /** It waits for a disk that hangs. */
+  /** Reports that the job is blocked on a hung disk. */
   stuck(): void;
   resolve(result: unknown): void;
   reject(error: Error): void;
 }
 
-/** The job does not answer. */
+/** The job never returns a result. */
 export const NEVER = Symbol('never');
 
-/** Jobs end when the test ends them, or at once with the answer of `auto`. */
+/** A job finishes when the test settles it, or immediately with the result of `auto`. */
 export function fakeJobs(auto: (job: JobRequest) => unknown = () => undefined) {
   const started: FakeJob[] = [];
   const run = (
@@ -103,7 +100,7 @@ export function fakeJobs(auto: (job: JobRequest) => unknown = () => undefined) {
   return { run, started, verbs, backups: () => started.filter(({ job }) => job.verb === 'backup') };
 }
 
-/** What the parts of a cluster's runner get. This daemon is elected unless the test changes that. */
+/** The context passed to the parts of a cluster runner. This daemon is the active one unless the test changes that. */
 export function fakeContext(startMs: number, auto?: (job: JobRequest, clock: FakeClock) => unknown) {
   const clock = fakeClock(startMs);
   const jobs = fakeJobs((job) => auto?.(job, clock));
@@ -137,7 +134,7 @@ export function fakeContext(startMs: number, auto?: (job: JobRequest, clock: Fak
   };
 }
 
-/** Answers of jobs that find nothing to do. */
+/** Results of jobs that find nothing to do. */
 export const EMPTY: { readonly [V in Verb]?: JobResult<V> } = {
   prune: { cluster: 'prod', dryRun: false, lines: [], skipped: [], remarks: [] },
   sweep: { removed: [], failed: [] },
@@ -152,7 +149,7 @@ export const EMPTY: { readonly [V in Verb]?: JobResult<V> } = {
   doctor: { cluster: 'prod', atMs: 0, checks: [], memory: { learned: {} } },
 };
 
-/** A cluster's runner with a scheduler around it. Surveys and chores succeed by themselves. */
+/** Runs a cluster runner with a scheduler around it. Inventory jobs and post-backup tasks succeed automatically. */
 export async function runCluster(
   stateDir: string,
   options: {
@@ -183,9 +180,9 @@ export async function runCluster(
     },
     observe: () => {
       looks += 1;
-      return Promise.reject(new Error('no member answers'));
+      return Promise.reject(new Error('no member responds'));
     },
-    readQuota: () => Promise.reject(new Error('no member answers')),
+    readQuota: () => Promise.reject(new Error('no member responds')),
   });
   await runner.open();
   const loop = (async (): Promise<void> => {
@@ -203,7 +200,7 @@ export async function runCluster(
     lines,
     said,
     lead: (state: ElectionState) => lead(state),
-    /** How often the runner looked at the members. */
+    /** Returns how often the runner probed the members. */
     looks: () => looks,
     metric: async (name: string, labels = ''): Promise<number | undefined> => {
       const line = (await metrics.text()).split('\n').find((one) => one.startsWith(`${name}{`) && one.includes(labels));
@@ -217,7 +214,7 @@ export async function runCluster(
   };
 }
 
-/** A cluster with a backup at `newestMs`, and nothing else to report. */
+/** A cluster with a backup at `newestMs` and nothing else to report. */
 export function clusterStatus(newestMs: number | undefined, part: Partial<ClusterStatus> = {}): ClusterStatus {
   const { newest, newestComplete, unaccepted, proof } = surveyResult(newestMs);
   return {
@@ -287,7 +284,7 @@ const { clusters, ...defaults } = loadConfig({ flags: { endpoints: 'http://127.0
 const cluster = clusters['default']!;
 const OFF = { cron: undefined, timeZone: 'UTC', jitterMs: 0 };
 
-/** The defaults, but switched off. */
+/** Returns the defaults, with maintenance disabled. */
 export function maintenanceConfig(part: Partial<MaintenanceConfig> = {}): MaintenanceConfig {
   return { ...cluster.maintenance, enabled: false, ...part };
 }
@@ -337,7 +334,7 @@ export function daemonConfig(stateDir: string, clusters: readonly ClusterConfig[
   };
 }
 
-/** Keeps the lines of the log. */
+/** A logger that records its lines. */
 export function recordingLogger(): {
   logger: Logger;
   lines: { level: string; message: string; fields: Readonly<Record<string, unknown>> }[];

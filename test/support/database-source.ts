@@ -1,4 +1,4 @@
-/** A plain snapshot file as a source of a restore, without stores or jobs; and a data directory around a database that was built. */
+/** Provides a plain snapshot file as a restore source, without stores or jobs, and builds a data directory around a database. */
 import { createHash } from 'node:crypto';
 import { mkdirSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,16 +20,16 @@ export function restoreContext(signal: AbortSignal = new AbortController().signa
 
 export interface SourceOptions {
   readonly proof?: Proof;
-  /** What its backup's manifest says. */
+  /** The manifest of the snapshot's backup. */
   readonly manifest?: Manifest;
   readonly encrypted?: boolean;
-  /** Called with each block before it is handed over, to break off or to damage. */
+  /** Called before each block is passed on, so that a test can abort or corrupt the read. */
   readonly onBlock?: (at: number) => void;
-  /** How often what was poured is taken back. */
+  /** How many times the read is restarted partway through. */
   readonly restarts?: number;
 }
 
-/** @param snapshot with its trailer */
+/** @param snapshot the snapshot including its trailer */
 export function snapshotSource(snapshot: Buffer, options: SourceOptions = {}): RestoreSource {
   const database = snapshot.subarray(0, snapshot.length - TRAILER);
   const databaseSha256 = createHash('sha256').update(database).digest('hex');
@@ -57,7 +57,7 @@ export function snapshotSource(snapshot: Buffer, options: SourceOptions = {}): R
   };
 }
 
-/** The data directory of one member around a new database. */
+/** Builds one member's data directory around a new database. */
 export async function buildDataDir(options: {
   readonly source: RestoreSource;
   readonly dataDir: string;

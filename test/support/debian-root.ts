@@ -1,4 +1,4 @@
-/** A root folder that dpkg fills, with a shell for the scripts of a package. Commands of systemd only write down their arguments. */
+/** A root directory that dpkg installs into, with a shell for package scripts. The systemd commands only record their arguments. */
 import { execFileSync } from 'node:child_process';
 import { chmodSync, copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -7,22 +7,22 @@ import { run } from './processes.ts';
 export interface DebianRoot {
   path(inside: string): string;
   dpkg(...args: string[]): Promise<string>;
-  /** Runs a command of the root folder in it. */
+  /** Runs a command chrooted in the root directory. */
   run(...command: string[]): Promise<string>;
-  /** What the scripts have asked of systemd since the last call. */
+  /** Returns the systemd commands that the scripts have run since the last call. */
   asked(): string[];
 }
 
 const ASKED = '/run/asked';
 
-/** @param programs of this machine, which the installed program shares libraries with */
+/** @param programs binaries on this host whose shared libraries the installed binary needs */
 export function debianRoot(root: string, programs: readonly string[]): DebianRoot {
   const path = (inside: string): string => join(root, inside);
   const place = (from: string, inside: string): void => {
     mkdirSync(dirname(path(inside)), { recursive: true });
     if (!existsSync(path(inside))) copyFileSync(from, path(inside));
   };
-  // A running systemd has this folder.
+  // This directory exists when systemd is running.
   for (const folder of ['/run/systemd/system', '/var/lib/dpkg/info', '/var/lib/dpkg/updates', '/usr/bin', '/tmp'])
     mkdirSync(path(folder), { recursive: true });
   writeFileSync(path('/var/lib/dpkg/status'), '');
@@ -37,7 +37,7 @@ export function debianRoot(root: string, programs: readonly string[]): DebianRoo
   }
   return {
     path,
-    // The libraries have no packages here.
+    // The libraries are not installed as packages here.
     dpkg: (...args) => run('dpkg', [`--root=${root}`, '--force-depends', ...args], { cwd: '/', env: process.env }),
     run: (...command) => run('chroot', [root, ...command], { cwd: '/', env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' } }),
     asked() {

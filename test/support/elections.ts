@@ -1,27 +1,36 @@
-/** What members answer while nobody leads, and asking again until somebody does: a machine that stands still for a second is enough for an election. */
+/**
+ * Recognizes the errors that members return while there is no leader, and retries until there is one. A host that
+ * stalls for a second is enough to cause an election.
+ */
 import { until } from './processes.ts';
 
-/** Nothing was done, whatever was asked: api/v3rpc/rpctypes/error.go, raft.go ErrProposalDropped, v3_server.go. `unhealthy cluster`: for five seconds after. */
+/**
+ * The request was not applied: see api/v3rpc/rpctypes/error.go, ErrProposalDropped in raft.go, and v3_server.go.
+ * `unhealthy cluster` is returned for five seconds after an election.
+ */
 const NOTHING_DONE = /raft proposal dropped|etcdserver: (no leader|not capable|too many requests|unhealthy cluster)/;
-/** May have been done: only what reads is asked again. */
+/** The request may have been applied, so only reads are retried. */
 const LEFT_OPEN =
   /etcdserver: (leader changed|request timed out|server stopped)|raft: stopped|UNAVAILABLE|DEADLINE_EXCEEDED|context deadline exceeded/;
 
-/** First or second words of what changes nothing. */
+/** The first or second argument of a read-only etcdctl command. */
 const READING = new Set(['get', 'endpoint', 'list', 'status', 'save', 'timetolive']);
 
-/** Whether a line of etcdctl changes nothing. */
+/** Whether an etcdctl command is read-only. */
 export function readsOnly(args: readonly string[]): boolean {
   return args.slice(0, 2).some((word) => READING.has(word));
 }
 
-/** @param reads whether it may be asked again after an answer that leaves open what happened */
+/** @param reads whether the request may be retried after an error that leaves its outcome unknown */
 function passes(error: unknown, reads: boolean): boolean {
   const { message } = error as Error;
   return NOTHING_DONE.test(message) || (reads && LEFT_OPEN.test(message));
 }
 
-/** Asks until the answer is none of an election. @throws the last answer, when the elections do not end; any other failure at once */
+/**
+ * Retries while the error is caused by an election.
+ * @throws the last error if the elections do not stop; any other error immediately
+ */
 export async function patiently<T>(
   ask: () => Promise<T>,
   { reads = true, timeoutMs = 60_000, everyMs = 100 }: { reads?: boolean; timeoutMs?: number; everyMs?: number } = {},

@@ -1,4 +1,7 @@
-/** Encrypts values as an API server does, for keys that a test chooses. Values of real servers are in test/fixtures/encrypted-values. */
+/**
+ * Encrypts values as an API server does, with keys that the test chooses. Values from real servers are in
+ * test/fixtures/encrypted-values.
+ */
 import { createCipheriv, randomBytes } from 'node:crypto';
 import { xsalsa20poly1305 } from '@noble/ciphers/salsa.js';
 

@@ -4,15 +4,15 @@ import { createServer as createPlainServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 
-/** Gives tokens as Microsoft Entra does (https), and as the identity services of machines and App Service do (http). */
+/** Issues tokens like Microsoft Entra (https) and like the managed identity services of VMs and App Service (http). */
 export interface Entra extends AsyncDisposable {
-  /** For AZURE_AUTHORITY_HOST. */
+  /** The value for AZURE_AUTHORITY_HOST. */
   readonly authority: string;
-  /** For IDENTITY_ENDPOINT and AZURE_POD_IDENTITY_AUTHORITY_HOST. */
+  /** The value for IDENTITY_ENDPOINT and AZURE_POD_IDENTITY_AUTHORITY_HOST. */
   readonly machine: string;
-  /** What was asked for, by path, with the fields of the query and the body. */
+  /** The received requests, with their paths and their query and body fields. */
   readonly requests: readonly { readonly path: string; readonly fields: Readonly<Record<string, string>> }[];
-  /** Answers with this error instead of a token. */
+  /** Responds with this error instead of a token. */
   refuse(error: { readonly error: string; readonly error_description: string } | undefined): void;
 }
 

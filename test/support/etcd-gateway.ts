@@ -8,14 +8,14 @@ export interface EtcdGateway extends AsyncDisposable {
   readonly endpoint: string;
 }
 
-/** `etcd gateway`, which leads each new connection to the next of the endpoints in turn. */
+/** Starts `etcd gateway`, which forwards new connections to the endpoints in round-robin order. */
 export async function startEtcdGateway(minor: EtcdMinor, endpoints: readonly string[]): Promise<EtcdGateway> {
   const [port] = (await freePorts(1)) as [number];
   const targets = endpoints.map((endpoint) => new URL(endpoint).host).join(',');
   const running = startProcess(program('etcd', minor), ['gateway', 'start', `--endpoints=${targets}`, `--listen-addr=127.0.0.1:${port}`]);
   await until(
     () => listens(port),
-    () => `the gateway does not listen:\n${running.output()}`,
+    () => `the gateway is not listening:\n${running.output()}`,
   );
   return {
     endpoint: `http://127.0.0.1:${port}`,

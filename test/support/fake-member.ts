@@ -5,35 +5,35 @@ import { Metadata, Server, ServerCredentials, status as Code } from '@grpc/grpc-
 import type { sendUnaryData, ServerDuplexStream, ServerUnaryCall, ServerWritableStream } from '@grpc/grpc-js';
 import { decode, encode, type Field, type Message } from './wire.ts';
 
-/** Messages of 32 KiB, as etcd sends them (server/etcdserver/api/v3rpc/maintenance.go, snapshotSendBufferSize). */
+/** etcd sends 32 KiB messages (snapshotSendBufferSize in server/etcdserver/api/v3rpc/maintenance.go). */
 const BLOB_BYTES = 32 * 1024;
-/** That every lease of a fake lasts, whatever was asked for. */
+/** The TTL of every fake lease, regardless of the requested TTL. */
 const LEASE_SECONDS = 60;
 
-/** What a Snapshot call answers. Without a fault it is what etcd would send: the database in blobs, then its SHA-256. */
+/** The response to a Snapshot call. Without a fault it is what etcd would send: the database in blobs, then its SHA-256. */
 export interface SnapshotScript {
   readonly database: Buffer;
   readonly blobBytes?: number;
-  /** Storage version, as 3.6 tells it. */
+  /** The storage version, as 3.6 reports it. */
   readonly version?: string;
-  /** Leave the last message out. */
+  /** Omit the last message. */
   readonly omitTrailer?: boolean;
   /** Send this instead of the SHA-256. */
   readonly trailer?: Buffer;
-  /** Send so many bytes fewer than announced, and the trailer after them; a negative number sends more. */
+  /** Send this many bytes fewer than announced, followed by the trailer. A negative number sends more. */
   readonly dropBytes?: number;
   /** Announce the same number of bytes in each message. */
   readonly constantRemaining?: number;
-  /** Messages without bytes, sent before byte `emptyAt` (0 by default); Infinity never stops. */
+  /** The number of empty messages to send before byte `emptyAt` (0 by default). Infinity never stops. */
   readonly emptyBlobs?: number;
   readonly emptyAt?: number;
-  /** The stream ends in good order after so many bytes. */
+  /** The stream ends cleanly after this many bytes. */
   readonly endAt?: number;
-  /** It fails after so many bytes. */
+  /** The stream fails after this many bytes. */
   readonly failAt?: { readonly bytes: number; readonly code?: Code; readonly details?: string };
-  /** It falls silent after so many bytes. */
+  /** The stream stalls after this many bytes. */
   readonly stallAt?: number;
-  /** Milliseconds before each message. */
+  /** The delay before each message. */
   readonly delayMs?: number;
 }
 
@@ -51,7 +51,7 @@ export interface FakeStatus {
   readonly dbSizeQuota: number;
 }
 
-/** Everything may be changed while it runs. */
+/** Every field may be changed while the member runs. */
 export interface FakeMember extends AsyncDisposable {
   readonly endpoint: string;
   clusterId: bigint;
@@ -60,21 +60,21 @@ export interface FakeMember extends AsyncDisposable {
   revision: bigint;
   status: FakeStatus;
   snapshot: SnapshotScript | undefined;
-  /** That a login here gives, and without which nothing is answered; undefined = anybody is answered. */
+  /** The token that authentication returns and all other calls require. Undefined disables authentication. */
   token: string | undefined;
-  /** What MemberList answers; itself alone by default. */
+  /** The MemberList response; by default only this member. */
   members: { readonly id: bigint; readonly name: string; readonly clientUrls: readonly string[]; readonly isLearner?: boolean }[];
-  /** Answers in place of the usual one, by method (`etcdserverpb.KV/Range`); throw a GrpcFailure to fail, never resolve to hang. */
+  /** Overrides the default response per method (`etcdserverpb.KV/Range`). Throw a GrpcFailure to fail, or never resolve to hang. */
   readonly answers: Map<string, (request: Message, metadata: Metadata) => Buffer | Promise<Buffer>>;
   /** Every call so far, in the order of arrival. */
   readonly calls: readonly { readonly method: string; readonly request: Message; readonly metadata: Metadata }[];
   count(method: string): number;
-  /** The header that every answer of etcd begins with. */
+  /** Returns the header that starts every etcd response. */
   header(): Buffer;
   close(): Promise<void>;
 }
 
-/** A status that a handler ends with. */
+/** The gRPC status with which a handler fails. */
 export class GrpcFailure extends Error {
   readonly code: Code;
   constructor(code: Code, details: string) {
@@ -93,7 +93,7 @@ export interface FakeMemberOptions extends Partial<Pick<FakeMember, 'clusterId' 
   };
 }
 
-/** A gRPC server that plays a member of etcd 3.6, for faults that no real one shows. */
+/** Starts a gRPC server that simulates an etcd 3.6 member, for faults that a real member does not produce. */
 export async function startFakeMember(options: FakeMemberOptions = {}): Promise<FakeMember> {
   const { tls } = options;
   const server = new Server({ 'grpc.max_receive_message_length': -1, 'grpc.max_send_message_length': -1 });
@@ -139,7 +139,7 @@ export async function startFakeMember(options: FakeMemberOptions = {}): Promise<
     await playSnapshot(call, member.snapshot, stopping.signal);
   }
 
-  /** Every lease lives as long as this member. */
+  /** Every lease stays alive as long as this member runs. */
   function keepAlive(call: ServerDuplexStream<Buffer, Buffer>): void {
     call.on('data', (bytes: Buffer) => {
       calls.push({ method: 'etcdserverpb.Lease/LeaseKeepAlive', request: decode(bytes), metadata: call.metadata });
@@ -237,7 +237,7 @@ async function playSnapshot(call: ServerWritableStream<Buffer, Buffer>, script: 
     if (call.cancelled) throw new GrpcFailure(Code.CANCELLED, 'the client has gone');
   }
 
-  // Where something happens: blobs are cut there.
+  // Blobs are split at the offsets where a fault is injected.
   const stops = [endAt, failAt?.bytes, stallAt, emptyBlobs > 0 ? emptyAt : undefined].filter((stop) => stop !== undefined);
   for (let at = 0; ;) {
     if (emptyBlobs > 0 && at === emptyAt)
@@ -266,12 +266,12 @@ async function answerStream(call: ServerWritableStream<Buffer, Buffer>, streamin
     await streaming;
     call.end();
   } catch (error) {
-    // Not `destroy`: grpc-js would send no status.
+    // With `destroy`, grpc-js would send no status.
     call.emit('error', { code: error instanceof GrpcFailure ? error.code : Code.UNKNOWN, details: (error as Error).message });
   }
 }
 
-/** Resolves when the client takes more, or is gone. */
+/** Resolves when the client accepts more data or has disconnected. */
 function room(call: ServerWritableStream<Buffer, Buffer>): Promise<void> {
   return new Promise((resolve) => {
     function done(): void {
@@ -290,7 +290,7 @@ function gone(call: ServerWritableStream<Buffer, Buffer>, signal: AbortSignal): 
   });
 }
 
-/** Field numbers of StatusResponse in rpc.proto of etcd 3.6. */
+/** The field numbers are those of StatusResponse in rpc.proto of etcd 3.6. */
 function statusReply(member: FakeMember): Buffer {
   const { status } = member;
   return encode(

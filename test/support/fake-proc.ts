@@ -3,15 +3,15 @@ import { dirname, join } from 'node:path';
 
 export interface FakeProcess {
   readonly words: readonly string[];
-  /** Missing: only another user may read it. */
+  /** Omit this to simulate an environment that only another user can read. */
   readonly environment?: readonly string[];
-  /** The files of its root folder, which is also where it works. */
+  /** The files in the process's root directory, which is also its working directory. */
   readonly files?: Readonly<Record<string, string | Buffer>>;
-  /** The addresses of its own network. Default: it shares that of {@link fakeNetwork}. */
+  /** The addresses in the process's own network namespace. By default it shares that of {@link fakeNetwork}. */
   readonly addresses?: readonly string[];
 }
 
-/** Writes what Linux tells about a process into a folder that stands for /proc. */
+/** Writes a process's entries to a directory that stands in for /proc. */
 export function fakeProcess(proc: string, pid: number, { words, environment, files = {}, addresses }: FakeProcess): void {
   const folder = join(proc, String(pid));
   rmSync(folder, { recursive: true, force: true });
@@ -28,7 +28,7 @@ export function fakeProcess(proc: string, pid: number, { words, environment, fil
   else writeNetwork(folder, addresses);
 }
 
-/** The network of the process that reads the folder. */
+/** Writes the network namespace of the process that reads the directory. */
 export function fakeNetwork(proc: string, addresses: readonly string[]): void {
   writeNetwork(join(proc, 'self'), addresses);
 }

@@ -1,4 +1,7 @@
-/** A `systemctl` and a `journalctl` that stop, start and show real etcds. The real ones need a running systemd, which containers do not have. */
+/**
+ * A fake `systemctl` and `journalctl` that stop, start and show real etcd processes. The real tools need a running
+ * systemd, which containers lack.
+ */
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
@@ -13,11 +16,11 @@ export interface FakeUnit {
 }
 
 export interface FakeSystemd extends AsyncDisposable {
-  /** To be put in front of PATH. */
+  /** The directory to prepend to PATH. */
   readonly bin: string;
-  /** Makes a unit of a member; its settings come from an environment file as an operator writes it. */
+  /** Creates a unit for a member. Its settings come from an environment file such as an operator would write. */
   unit(cluster: Cluster, member: Member, flags?: readonly string[], name?: string): FakeUnit;
-  /** Words of each call. */
+  /** Returns the command line of each call. */
   calls(): readonly string[];
 }
 
@@ -77,7 +80,7 @@ async function act(
     case 'restart':
     case 'start': {
       if (running && verb === 'start') return { code: 0, out: '' };
-      // A frozen process ends only with SIGKILL, as systemd sends it in the end.
+      // Only SIGKILL stops a paused process, and systemd eventually sends it too.
       if (running) await member.kill('SIGKILL');
       const environment = Object.fromEntries(
         [...readFileSync(environmentFile, 'utf8').matchAll(/^(ETCD_\w+)="?([^"\n]*)"?$/gm)].map(([, name, value]) => [name!, value!]),
@@ -95,7 +98,10 @@ async function act(
   }
 }
 
-/** Sends the number of its words and each word, and gets an exit code and an output. In Bash, because the product asks often and Node starts slowly. */
+/**
+ * The script sends its argument count and arguments, and receives an exit code and output. It uses Bash because the
+ * product calls it often and Node starts slowly.
+ */
 function askingScript(name: string, port: number): string {
   return `#!/bin/bash
 exec 3<>/dev/tcp/127.0.0.1/${port} || exit 1

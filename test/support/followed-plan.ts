@@ -1,4 +1,4 @@
-/** Does what `restore --latest --plan` prints, as a person with a shell would. */
+/** Executes the plan that `restore --latest --plan` prints, as an operator would in a shell. */
 import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { RestorePlan } from '../../src/restore/plan/types.ts';
@@ -9,13 +9,16 @@ import { connect, type Rpc, type TlsFiles } from './rpc.ts';
 import { WARDEN } from './run-warden.ts';
 
 export interface Shell {
-  /** A folder for backups. */
+  /** A directory for backups. */
   readonly store: string;
   paste(line: string): Promise<string>;
   launch(line: string): Running;
 }
 
-/** A machine with that release of etcd, and etcd-warden. @param home what the commands write to /var/tmp goes there */
+/**
+ * Simulates a host with etcd-warden and the given etcd version.
+ * @param home receives the files that the commands write to /var/tmp
+ */
 export function shellWith(minor: EtcdMinor, home: string): Shell {
   const bin = join(home, 'bin');
   mkdirSync(bin, { recursive: true });
@@ -38,7 +41,7 @@ export interface PrintedPlan extends Pick<RestorePlan, 'steps' | 'members'> {
   };
 }
 
-/** @param flags with which the members can be reached */
+/** @param flags the flags needed to reach the members */
 export async function planFor(cluster: Cluster, { paste, store }: Shell, flags = ''): Promise<PrintedPlan> {
   const data = join(dirname(cluster.members[0]!.dataDir), '{member}');
   const words = `--latest --plan --json --platform plain --from ${store} --endpoints ${cluster.endpoints.join(',')} --data-dir '${data}'`;
@@ -46,14 +49,14 @@ export async function planFor(cluster: Cluster, { paste, store }: Shell, flags =
 }
 
 export interface FollowedPlan extends AsyncDisposable {
-  /** To the first member. */
+  /** A connection to the first member. */
   readonly rpc: Rpc;
 }
 
 /**
- * Goes up to the check of the restored cluster, which must succeed.
- * @param options.stop what a person does where the plan has no command: ends the etcd that still runs
- * @param options.flags of every etcd, which the plan leaves to the person
+ * Runs the plan up to and including the check of the restored cluster, which must succeed.
+ * @param options.stop stops any etcd that is still running, for which the plan has no command
+ * @param options.flags flags for every etcd, which the plan leaves to the operator
  */
 export async function follow(
   { steps, members }: PrintedPlan,

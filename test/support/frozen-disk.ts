@@ -6,8 +6,8 @@ import { createInterface } from 'node:readline';
 import { removeFolder, temporaryFolder } from './watchdog.ts';
 
 /**
- * The shell ends with the test process, in whatever way that ends. A disk that stayed frozen would hold processes that no
- * signal ends, so it is always thawed: when the tests have ended, and after a time limit.
+ * The shell exits with the test process, however that exits. A disk that stayed frozen would block processes in
+ * uninterruptible sleep, so it is always unfrozen: after the tests, and after a timeout.
  */
 const KEEPER = `
 trap '' INT TERM HUP
@@ -27,19 +27,19 @@ mountpoint -q "$1/disk" && umount -l "$1/disk"
 rm -rf "$1"
 `;
 
-/** Mounting a disk and freezing it takes root, and a machine that lends loop devices. */
+/** Mounting and freezing a disk requires root and a host that provides loop devices. */
 export const canFreeze =
   process.geteuid?.() === 0 && spawnSync('losetup', ['--find']).status === 0 && spawnSync('fsfreeze', ['--version']).status === 0;
 
 export interface FrozenDisk extends AsyncDisposable {
-  /** An ext4 file system of its own. */
+  /** The mount point of a dedicated ext4 file system. */
   readonly path: string;
-  /** From now on, calls that write to the disk hang in the kernel, as those to a file server that is away. */
+  /** Makes writes to the disk hang in the kernel, as on a hung NFS mount. */
   freeze(): Promise<void>;
   thaw(): Promise<void>;
 }
 
-/** @param longestSeconds after this time, the disk thaws by itself */
+/** @param longestSeconds the disk is unfrozen automatically after this time */
 export async function mountDisk(longestSeconds = 60): Promise<FrozenDisk> {
   const folder = temporaryFolder('disk');
   const path = join(folder, 'disk');

@@ -9,16 +9,16 @@ import { freePorts, startProcess, until, type Running } from './processes.ts';
 import { removeFolder, temporaryFolder } from './watchdog.ts';
 
 export interface GatewayOptions {
-  /** Keeps old versions of objects in the buckets that ask for it; object lock needs it. */
+  /** Keeps old object versions in buckets that enable versioning. Object lock requires it. */
   readonly versioning?: boolean;
   readonly tls?: Pick<ClusterTls, 'caFile' | 'serverCertFile' | 'serverKeyFile'>;
-  /** Buckets are also found as `BUCKET.DOMAIN`. */
+  /** Buckets are also addressable as `BUCKET.DOMAIN`. */
   readonly virtualDomain?: string;
-  /** Leaves connections open after an answer, as Amazon's servers do. */
+  /** Keeps connections open after a response, as Amazon S3 does. */
   readonly keepAlive?: boolean;
-  /** Where objects lie; in memory by default. */
+  /** Where objects are stored; in memory by default. */
   readonly dataRoot?: string;
-  /** Serves the buckets of another gateway, and takes nothing. */
+  /** Serves the buckets of another gateway read-only. */
   readonly readOnly?: Pick<Gateway, 'root'>;
 }
 
@@ -27,14 +27,14 @@ export interface Gateway extends AsyncDisposable {
   readonly accessKey: string;
   readonly secretKey: string;
   readonly region: string;
-  /** The folder whose folders are the buckets. */
+  /** The directory whose subdirectories are the buckets. */
   readonly root: string;
   readonly pid: number;
-  /** A plain SDK client, to look at the buckets with. */
+  /** A plain SDK client for inspecting the buckets. */
   readonly client: S3Client;
   /** Object lock needs a gateway with versioning. */
   createBucket(name: string, options?: { objectLock?: boolean }): Promise<void>;
-  /** How the product reaches it. */
+  /** Returns the store configuration that the product uses to reach it. */
   storeConfig(bucket: string, prefix?: string, changes?: Partial<S3StoreConfig>): S3StoreConfig;
   output(): string;
   stop(): Promise<void>;
@@ -44,13 +44,13 @@ const ACCESS_KEY = 'warden-test';
 const SECRET_KEY = 'warden-test-secret';
 const REGION = 'us-east-1';
 
-/** A real S3 server, VersityGW over a folder. */
+/** Starts a real S3 server: VersityGW backed by a directory. */
 export async function startGateway(options: GatewayOptions = {}): Promise<Gateway> {
   for (let attempt = 1; ; attempt++) {
     try {
       return await start(options);
     } catch (error) {
-      // Somebody took the port between choosing and listening.
+      // Another process took the port after it was chosen.
       if (attempt === 5 || !(error as Error).message.includes('address already in use')) throw error;
     }
   }
@@ -116,17 +116,18 @@ async function start({ versioning = false, tls, virtualDomain, keepAlive = false
 async function listening(running: Running, client: S3Client): Promise<void> {
   await until(
     async () => {
-      if (running.result() !== undefined) throw new Error(`versitygw ended with ${JSON.stringify(running.result())}:\n${running.output()}`);
+      if (running.result() !== undefined)
+        throw new Error(`versitygw exited with ${JSON.stringify(running.result())}:\n${running.output()}`);
       return client.send(new ListBucketsCommand({})).then(
         () => true,
         () => false,
       );
     },
-    () => `versitygw does not answer:\n${running.output()}`,
+    () => `versitygw does not respond:\n${running.output()}`,
   );
 }
 
-/** The defaults of the product's option table, but for the address. */
+/** Returns the defaults from the product's option table, except for the address. */
 export function storeConfig(endpoint: string, changes: Partial<S3StoreConfig> & Pick<S3StoreConfig, 'bucket' | 'prefix'>): S3StoreConfig {
   return {
     type: 's3',

@@ -3,55 +3,55 @@ import type { ClientHttp2Session, IncomingHttpHeaders, ServerHttp2Stream } from 
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { reset } from './reset.ts';
 
-/** What is done to each call of one method. Steps in the order in which they come; whatever is left out passes as it is. */
+/** What happens to each call of one method. The steps are listed in order; an omitted step changes nothing. */
 export interface Interception {
-  /** The member gets the request when this has resolved. */
+  /** The request is forwarded to the member after this resolves. */
   readonly before?: () => Promise<unknown> | void;
-  /** The client gets this, and the member nothing. */
+  /** The client receives this error, and the request is not forwarded. */
   readonly instead?: { readonly code: number; readonly message: string };
-  /** The client gets the answer when this has resolved, counted from when the member has given it. */
+  /** Called when the member has responded. The response is forwarded after this resolves. */
   readonly after?: () => Promise<unknown> | void;
-  /** The member has gone without an answer. */
+  /** Called if the member disconnects without responding. */
   readonly lost?: () => void;
-  /** The client has gone before the answer; what the member does it goes on doing. */
+  /** Called if the client disconnects before the response. The member continues its work. */
   readonly abandoned?: () => void;
-  /** The client's connection is reset instead of the answer, as when a load balancer gives up. */
+  /** Resets the client's connection instead of responding, like a load balancer that times out. */
   readonly cut?: boolean;
 }
 
-/** Between clients and one member's client address, without TLS: gRPC calls can be held, refused and counted, and /metrics closed. */
+/** A plaintext proxy in front of one member's client address. It can hold, reject and count gRPC calls, and block /metrics. */
 export interface GrpcProxy extends AsyncDisposable {
   readonly endpoint: string;
-  /** Calls of a method (`etcdserverpb.Maintenance/Defragment`) that clients have made so far. */
+  /** Returns how often clients have called a method, such as `etcdserverpb.Maintenance/Defragment`. */
   calls(method: string): number;
   /** Each token that a client sent with a call. */
   readonly tokens: ReadonlySet<string>;
-  /** As when the address is given to another machine. */
+  /** Simulates reassigning the address to a different host. */
   switchTo(target: string): void;
-  /** From now on, until `heal`. */
+  /** Intercepts the method until `heal`. */
   intercept(method: string, interception: Interception): void;
-  /** The answers of this method wait for `release`; what comes later passes at once. */
+  /** Holds this method's responses until `release`. Later responses pass immediately. */
   hold(method: string): HeldAnswers;
-  /** HTTP/1 is reset from now on, until `heal`: a member whose client address serves gRPC only. */
+  /** Resets HTTP/1 connections until `heal`, like a member whose client address serves only gRPC. */
   closeMetrics(): void;
   heal(): void;
   close(): Promise<void>;
 }
 
 export interface HeldAnswers {
-  /** The member has answered the first call. */
+  /** Resolves when the member has responded to the first call. */
   readonly answered: Promise<void>;
   release(): void;
 }
 
-/** What belongs to one hop only. */
+/** Hop-by-hop headers, which are not forwarded. */
 const OF_THE_CONNECTION = new Set(['connection', 'host', 'keep-alive', 'transfer-encoding', 'proxy-connection', 'upgrade']);
 
 export async function startGrpcProxy(target: string): Promise<GrpcProxy> {
   let url = new URL(target);
   const tokens = new Set<string>();
   const sockets = new Set<Socket>();
-  /** Those that speak HTTP/1. */
+  /** The HTTP/1 client connections. */
   const plain = new Set<Socket>();
   const counts = new Map<string, number>();
   const interceptions = new Map<string, Interception>();
@@ -60,7 +60,7 @@ export async function startGrpcProxy(target: string): Promise<GrpcProxy> {
   const http2 = createHttp2Server();
   http2.on('sessionError', () => undefined);
 
-  /** Each client's connection has one of its own to the member, so that the end of one is the end of the other. */
+  /** Each client connection has its own upstream connection, so closing one closes the other. */
   function passCalls(client: Socket, member: Socket): void {
     const upstream = connectHttp2(url, { createConnection: () => member });
     upstream.on('error', () => undefined);
@@ -96,7 +96,7 @@ export async function startGrpcProxy(target: string): Promise<GrpcProxy> {
     if (interception?.cut === true) stream.session?.destroy();
     if (stream.destroyed) return;
     if (ended) {
-      // An answer of trailers alone, as gRPC gives errors.
+      // A trailers-only response, which gRPC uses for errors.
       stream.respond(forwarded(answer), { endStream: true });
       return;
     }
@@ -109,7 +109,7 @@ export async function startGrpcProxy(target: string): Promise<GrpcProxy> {
   }
 
   const server = createServer({ pauseOnConnect: true }, (client) => {
-    // A member that is gone refuses, and so do we.
+    // If the member refuses the connection, so does the proxy.
     const member = connect({ port: Number(url.port), host: url.hostname });
     for (const [socket, other] of [
       [client, member],
@@ -129,7 +129,7 @@ export async function startGrpcProxy(target: string): Promise<GrpcProxy> {
     });
   });
 
-  /** The first bytes tell which protocol it is. */
+  /** Detects the protocol from the first bytes. */
   function tell(client: Socket, member: Socket): void {
     const first = client.read() as Buffer | null;
     if (first === null) return;
@@ -179,16 +179,16 @@ export async function startGrpcProxy(target: string): Promise<GrpcProxy> {
   };
 }
 
-/** @returns the headers of the answer, and whether nothing follows them */
+/** @returns the response headers, and whether they end the stream */
 function responseOf(request: ReturnType<ClientHttp2Session['request']>): Promise<[IncomingHttpHeaders, boolean]> {
   return new Promise((resolve, reject) => {
     request.once('response', (headers, flags) => resolve([headers, (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0]));
-    request.once('close', () => reject(new Error('the member is gone')));
+    request.once('close', () => reject(new Error('the member closed the stream')));
   });
 }
 
 function refuse(stream: ServerHttp2Stream, { code, message }: { readonly code: number; readonly message: string }): void {
-  // As grpc-js decodes it.
+  // The message is encoded as grpc-js expects.
   const status = { ':status': 200, 'content-type': 'application/grpc', 'grpc-status': String(code), 'grpc-message': encodeURI(message) };
   stream.respond(status, { endStream: true });
 }

@@ -1,6 +1,6 @@
 /**
- * Histories of a store as etcd would keep them, by a model that is naive on purpose: everything in memory, every definition word for word. What
- * src/mvcc computes in bounded memory is held against it.
+ * Generates MVCC histories as etcd would keep them. The model is deliberately naive: it keeps everything in memory and
+ * follows each definition literally. Tests compare it with what src/mvcc computes in bounded memory.
  */
 import { encodeKeyValue, type KeyValue } from '../../src/mvcc/key-value.ts';
 import { encodeRevision, parseRevision } from '../../src/mvcc/revision.ts';
@@ -8,7 +8,7 @@ import type { Scratch } from '../../src/mvcc/scratch.ts';
 import type { RawRecord, RecordSource } from '../../src/mvcc/source.ts';
 import type { Random } from './random.ts';
 
-/** One change as the model holds it. */
+/** One change in the model. */
 export interface ModelChange {
   readonly main: bigint;
   readonly sub: bigint;
@@ -18,14 +18,14 @@ export interface ModelChange {
 }
 
 export interface ModelHistory {
-  /** Current revision. */
+  /** The current revision. */
   readonly revision: bigint;
-  /** 0n when nothing was compacted. */
+  /** 0n if nothing was compacted. */
   readonly compactRevision: bigint;
   readonly compactionFinished: bigint;
-  /** Everything that ever happened, compacted or not. */
+  /** Every change ever made, including compacted ones. */
   readonly changes: readonly ModelChange[];
-  /** What the bucket `key` holds. */
+  /** The contents of bucket `key`. */
   readonly records: readonly RawRecord[];
 }
 
@@ -33,11 +33,11 @@ export interface HistoryOptions {
   readonly random: Random;
   readonly steps: number;
   readonly keys?: number;
-  /** None, one that has finished, or one that a stop interrupted. */
+  /** `unfinished` is a compaction that was interrupted by a shutdown. */
   readonly compaction?: 'none' | 'finished' | 'unfinished';
 }
 
-/** Puts, deletes, deletes of ranges, transactions, leases and keys that come back, then perhaps a compaction. */
+/** Generates puts, deletes, range deletes, transactions, leases and re-created keys, optionally followed by a compaction. */
 export function randomHistory({ random, steps, keys = 6, compaction = 'none' }: HistoryOptions): ModelHistory {
   const names = Array.from({ length: keys }, (_, i) => (i === 0 ? '\u0000ÿ' : `key-${'x'.repeat(i)}`));
   const live = new Map<string, KeyValue>();
@@ -83,7 +83,7 @@ export function randomHistory({ random, steps, keys = 6, compaction = 'none' }: 
   const compactionFinished = compaction === 'unfinished' ? BigInt(random.below(Number(compactRevision) + 1)) : compactRevision;
   let held = compacted(changes, compactionFinished);
   if (compaction === 'unfinished') {
-    // The compaction had removed the first of what it was to remove.
+    // The compaction removed only the first of its records.
     const after = new Set(compacted(held, compactRevision));
     const doomed = held.filter((change) => !after.has(change));
     const done = new Set(doomed.slice(0, random.below(doomed.length + 1)));
@@ -92,7 +92,10 @@ export function randomHistory({ random, steps, keys = 6, compaction = 'none' }: 
   return { revision: main, compactRevision, compactionFinished, changes, records: held.map(rawOf) };
 }
 
-/** What etcd keeps: of each key the last change up to `revision`, tombstones only when they are exactly there (3.4.34, 3.5.16 and later), and all above. */
+/**
+ * Returns what etcd keeps after a compaction: each key's last change up to `revision`, and all later changes.
+ * Tombstones are kept only at exactly that revision (3.4.34, 3.5.16 and later).
+ */
 export function compacted(changes: readonly ModelChange[], revision: bigint): ModelChange[] {
   const last = new Map<string, ModelChange>();
   for (const change of changes) if (change.main <= revision) last.set(change.key, change);
@@ -107,7 +110,7 @@ export function rawOf({ main, sub, key, record }: ModelChange): RawRecord {
   return { key: encodeRevision({ main, sub, tombstone }), value: encodeKeyValue(record ?? { ...none, key: latin1(key) }) };
 }
 
-/** The keys that live at a revision, from all that ever happened. */
+/** Computes the live keys at a revision from the full history. */
 export function stateAt(changes: readonly ModelChange[], revision: bigint): Map<string, ModelChange> {
   const state = new Map<string, ModelChange>();
   for (const change of changes) {
@@ -118,7 +121,7 @@ export function stateAt(changes: readonly ModelChange[], revision: bigint): Map<
   return state;
 }
 
-/** HashKV by the letter of its definition. */
+/** A literal implementation of the HashKV definition. */
 export function naiveHashKv(records: readonly RawRecord[], revision: bigint, compactRevision: bigint): number {
   const keep = new Map<string, string>();
   const revisionOf = (record: RawRecord): string => record.key.subarray(0, 17).toString('hex');
@@ -148,7 +151,7 @@ export function naiveCrc32c(bytes: Buffer): number {
   return ~sum >>> 0;
 }
 
-/** Records as a source. As the contract allows, the views of a batch are destroyed when the next one is asked for. */
+/** Exposes records as a source. As the contract allows, a batch's buffers are overwritten when the next batch is requested. */
 export function sourceOf(records: readonly RawRecord[], batchLength = 4): RecordSource {
   return {
     async *records({ from = 0n, signal } = {}) {
@@ -166,7 +169,7 @@ export function sourceOf(records: readonly RawRecord[], batchLength = 4): Record
   };
 }
 
-/** Scratch files in memory, and how many are open. */
+/** In-memory scratch files that count how many are open. */
 export function memoryScratch(): Scratch & { readonly open: () => number; readonly made: () => number } {
   let open = 0;
   let made = 0;
@@ -185,7 +188,7 @@ export function memoryScratch(): Scratch & { readonly open: () => number; readon
           bytes = Buffer.concat([bytes, more]);
         },
         async read(offset, length) {
-          if (offset + length > bytes.length) throw new Error('read behind the end');
+          if (offset + length > bytes.length) throw new Error('read past the end');
           return Buffer.from(bytes.subarray(offset, offset + length));
         },
         async close() {
@@ -196,7 +199,7 @@ export function memoryScratch(): Scratch & { readonly open: () => number; readon
   };
 }
 
-/** The first field, read with nothing of the code under test; keys of the model are short. */
+/** Reads the first field without using the code under test. The model's keys are short enough for a one-byte length. */
 function keyField(value: Buffer): Buffer {
   return value.length === 0 ? value : value.subarray(2, 2 + value[1]!);
 }

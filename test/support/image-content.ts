@@ -1,9 +1,9 @@
-/** What images of containers hold, from the programs of this machine. */
+/** Assembles container image contents from the binaries on this host. */
 import { execFileSync } from 'node:child_process';
 import { chmodSync, cpSync, existsSync, mkdirSync, realpathSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
-/** What the distroless image holds: Node, the libraries that it needs, and no shell. */
+/** Adds what the distroless image contains: Node and its libraries, but no shell. */
 export function addNode(root: string): void {
   addLibraries(root, process.execPath);
   mkdirSync(join(root, 'nodejs/bin'), { recursive: true });
@@ -14,7 +14,7 @@ export function addNode(root: string): void {
   for (const path of ['dev/null', 'tmp']) chmodSync(join(root, path), 0o777);
 }
 
-/** Those that a program of this machine loads, at the same places. */
+/** Copies the shared libraries that a binary on this host loads, keeping their paths. */
 export function addLibraries(root: string, binary: string): void {
   const libraries = execFileSync('ldd', [binary], { encoding: 'utf8' }).matchAll(/(\/\S+) \(0x/g);
   for (const [, library = ''] of libraries) {

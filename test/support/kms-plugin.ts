@@ -1,9 +1,9 @@
-/** A KMS plugin as an API server asks it (k8s.io/kms, apis/v2/api.proto). Its cipher is none: it only turns the bytes. */
+/** A KMS plugin that an API server can call (k8s.io/kms, apis/v2/api.proto). It does not really encrypt, but only inverts the bytes. */
 import { Server, ServerCredentials, type sendUnaryData, type ServerUnaryCall } from '@grpc/grpc-js';
 import { bytes, decode, encode, type Message } from './wire.ts';
 
 export interface KmsPlugin extends AsyncDisposable {
-  /** For `endpoint` in the configuration. */
+  /** The value for `endpoint` in the encryption configuration. */
   readonly endpoint: string;
 }
 

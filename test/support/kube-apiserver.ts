@@ -10,9 +10,9 @@ import { freePorts, run, startProcess, until } from './processes.ts';
 import { removeFolder, temporaryFolder } from './watchdog.ts';
 
 export interface ApiserverOptions {
-  /** Client URLs of the etcd that it stores its objects in. */
+  /** The client URLs of the etcd cluster that stores its objects. */
   readonly etcd: readonly string[];
-  /** Further flags. */
+  /** Additional kube-apiserver flags. */
   readonly flags?: readonly string[];
 }
 
@@ -26,7 +26,7 @@ export interface WatchEvent {
   readonly object: ApiObject & { readonly code?: number; readonly reason?: string };
 }
 
-/** What all objects have in common. */
+/** The fields that all Kubernetes objects have. */
 export interface ApiObject {
   readonly apiVersion: string;
   readonly kind: string;
@@ -36,27 +36,27 @@ export interface ApiObject {
 export interface Watch extends AsyncDisposable {
   /** All events so far. */
   readonly events: readonly WatchEvent[];
-  /** The server has ended the stream. */
+  /** Whether the server has closed the stream. */
   ended(): boolean;
 }
 
 export interface Apiserver extends AsyncDisposable {
-  /** The environment of programs that use this server, as an administrator. */
+  /** The environment for clients that use this server as an administrator. */
   readonly env: NodeJS.ProcessEnv;
-  /** With the kubectl of the same release, as an administrator. Returns its standard output. */
+  /** Runs the kubectl of the same release as an administrator, and returns its standard output. */
   kubectl(args: readonly string[], options?: { readonly input?: string }): Promise<string>;
   get<T>(path: string): Promise<Answer<T>>;
   post<T>(path: string, body: string): Promise<Answer<T>>;
-  /** With a merge patch. */
+  /** Applies a merge patch. */
   patch<T>(path: string, body: string): Promise<Answer<T>>;
   delete<T>(path: string, body?: string): Promise<Answer<T>>;
-  /** `path` with `watch=true` in its query. */
+  /** The query in `path` must include `watch=true`. */
   watch(path: string): Promise<Watch>;
   output(): string;
   stop(): Promise<void>;
 }
 
-/** A real API server of Kubernetes on an etcd of the test. No controller runs, so nothing reacts to its objects. */
+/** Starts a real Kubernetes API server on a test etcd. No controllers run, so nothing reacts to its objects. */
 export async function startApiserver({ etcd, flags = [] }: ApiserverOptions): Promise<Apiserver> {
   const folder = temporaryFolder('apiserver');
   const file = (name: string): string => join(folder, name);
@@ -73,7 +73,7 @@ export async function startApiserver({ etcd, flags = [] }: ApiserverOptions): Pr
       '--bind-address=127.0.0.1',
       '--advertise-address=127.0.0.1',
       `--secure-port=${port}`,
-      // The Service of the API server itself cannot point to a loopback address.
+      // The API server's own Service cannot point to a loopback address.
       '--endpoint-reconciler-type=none',
       `--cert-dir=${folder}`,
       `--token-auth-file=${file('tokens.csv')}`,
@@ -82,7 +82,7 @@ export async function startApiserver({ etcd, flags = [] }: ApiserverOptions): Pr
       '--service-account-issuer=https://127.0.0.1',
       `--service-account-key-file=${file('accounts.pem')}`,
       `--service-account-signing-key-file=${file('accounts.pem')}`,
-      // Controllers would create the account that this one asks for.
+      // This plugin requires a service account that only controllers would create.
       '--disable-admission-plugins=ServiceAccount',
       ...flags,
     ],
@@ -97,7 +97,7 @@ export async function startApiserver({ etcd, flags = [] }: ApiserverOptions): Pr
 
   async function open(path: string, options: RequestOptions = {}, body?: string): Promise<IncomingMessage> {
     const type = options.method === 'PATCH' ? 'application/merge-patch+json' : 'application/json';
-    // Node itself gives a length to the body of a POST, but not to that of a DELETE.
+    // Node sets Content-Length for a POST body, but not for a DELETE body.
     const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) };
     const headers = { authorization: `Bearer ${token}`, 'content-type': type, ...length };
     const asked = request(url + path, { ca: readFileSync(file('apiserver.crt')), agent: false, headers, ...options });
@@ -124,7 +124,7 @@ export async function startApiserver({ etcd, flags = [] }: ApiserverOptions): Pr
   try {
     await until(
       async () => {
-        if (running.result() !== undefined) throw new Error(`kube-apiserver ended:\n${running.output().slice(-4_000)}`);
+        if (running.result() !== undefined) throw new Error(`kube-apiserver exited:\n${running.output().slice(-4_000)}`);
         if (!existsSync(file('apiserver.crt'))) return false;
         return ask('/readyz').then(
           ({ status }) => status === 200,
@@ -138,7 +138,7 @@ export async function startApiserver({ etcd, flags = [] }: ApiserverOptions): Pr
     await stop();
     throw error;
   }
-  // JSON is YAML.
+  // JSON is valid YAML.
   const kubeconfig = {
     clusters: [{ name: 'test', cluster: { server: url, 'certificate-authority': file('apiserver.crt') } }],
     users: [{ name: 'admin', user: { token } }],

@@ -1,4 +1,4 @@
-/** The Helm chart as users render it. */
+/** Renders the Helm chart as users do. */
 import { join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
 import { program } from '../../tools/programs.ts';
@@ -42,16 +42,19 @@ interface Rendered {
   readonly manifests: Manifest[];
 }
 
-/** What `helm install` would send. @param values as in a file of values */
+/**
+ * Returns what `helm install` would send.
+ * @param values the contents of a values file
+ */
 export async function render(values: object, release = 'etcd-warden', helm: 'helm' | 'helm-3' = 'helm'): Promise<Rendered> {
-  // Without a server, Helm 3 takes an old release of Kubernetes for granted.
+  // Without a server, Helm 3 assumes an old Kubernetes version.
   const args = ['template', release, CHART, '--namespace=backups', '--kube-version=1.37.0', '--values=-'];
   const text = await run(program(helm), args, { input: JSON.stringify(values) });
   const manifests = parseAllDocuments(text).flatMap((document) => (document.toJSON() as Manifest | null) ?? []);
   return { text, manifests };
 }
 
-/** As the controllers of Kubernetes use it: that of a StatefulSet adds the volumes that it claims. */
+/** Returns the pod template as Kubernetes controllers use it: the StatefulSet controller adds the PVC volumes. */
 export function podTemplateOf({ spec }: Manifest): PodTemplate | undefined {
   const job = spec?.['jobTemplate'] as { spec: { template: PodTemplate } } | undefined;
   const template = job?.spec.template ?? (spec?.['template'] as PodTemplate | undefined);

@@ -1,4 +1,4 @@
-/** The container image without a container engine: the steps of the Dockerfile run in folders, and the result starts in one of them. */
+/** Builds the container image without a container engine: the Dockerfile steps run in directories, and the result runs in one of them. */
 import { cpSync, existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, delimiter, dirname, join, resolve } from 'node:path';
@@ -10,17 +10,20 @@ import { removeFolder, temporaryFolder } from './watchdog.ts';
 const CONTEXT = join(import.meta.dirname, '../..');
 
 export interface Image extends Disposable {
-  /** Its root folder. */
+  /** The image's root directory. */
   readonly root: string;
-  /** Command of the health check. */
+  /** The health check command. */
   readonly healthcheck: readonly string[];
-  /** Starts a container with this command, in the network of this machine. @param user by default that of the image */
+  /**
+   * Starts a container with this command on the host network.
+   * @param user defaults to the image's user
+   */
   start(command: readonly string[], user?: string, mounts?: readonly Mount[]): Running;
   /** Starts the entry point with these arguments. */
   run(args: readonly string[], user?: string, mounts?: readonly Mount[]): Running;
 }
 
-/** A file or folder of this machine, at a path in the container. */
+/** A host file or directory mounted at a path in the container. */
 export interface Mount {
   readonly source: string;
   readonly target: string;
@@ -34,10 +37,10 @@ interface ContainerOptions {
   readonly mounts?: readonly Mount[];
 }
 
-/** Pairs of source and target, then the options of `unshare` and the command. */
+/** Takes pairs of source and target, followed by the `unshare` options and the command. */
 const MOUNT = 'while [ "$1" != -- ]; do mount --bind "$1" "$2"; shift 2; done; shift; exec unshare "$@"';
 
-/** Starts a command that sees only the files below `root`, in the network of this machine. */
+/** Starts a command on the host network that sees only the files under `root`. */
 export function startContainer(
   root: string,
   command: readonly string[],
@@ -45,7 +48,7 @@ export function startContainer(
 ): Running {
   const [uid, gid] = user.split(':');
   const isRoot = process.getuid?.() === 0;
-  // Without root, the container's user is the one of the test.
+  // Without root, the container runs as the test's user.
   const identity = isRoot ? [`--setuid=${uid}`, `--setgid=${gid}`] : [];
   const own = isRoot ? [] : ['--user', '--map-root-user'];
   const inside = [...identity, `--root=${root}`, `--wd=${workdir}`, ...command];
@@ -59,7 +62,7 @@ export function startContainer(
   return startProcess('unshare', args, { env: { ...env, HOME: '/tmp' } });
 }
 
-/** npm installs the packages in half a minute, and in ten times that on a busy machine. */
+/** npm installs the packages in half a minute, or ten times that on a busy host. */
 const BUSY_MS = 300_000;
 
 interface Stage {
@@ -118,9 +121,9 @@ async function follow(stage: Stage, instruction: string, rest: string, stages: R
       return;
     }
     case 'RUN': {
-      // addBusybox has done this. The test must not install packages on this machine.
+      // addBusybox has already done this. The test must not install packages on this host.
       if (rest.endsWith(' apt-get install --yes --no-install-recommends busybox-static')) return;
-      // The commands of this machine stand for those of the base image, the packages may come from npm's cache.
+      // The host's commands stand in for those of the base image. Packages may come from the npm cache.
       const PATH = [dirname(process.execPath), process.env['PATH']].join(delimiter);
       const env = { ...process.env, NODE_ENV: undefined, ...stage.env, PATH, npm_config_prefer_offline: 'true', npm_config_audit: 'false' };
       await run('/bin/sh', ['-ec', rest], { cwd: inside('.'), env, timeoutMs: BUSY_MS });
@@ -145,7 +148,7 @@ async function follow(stage: Stage, instruction: string, rest: string, stages: R
     case 'LABEL':
       return;
     default:
-      throw new Error(`the test does not know the instruction ${instruction}`);
+      throw new Error(`the test does not support the instruction ${instruction}`);
   }
 }
 
@@ -159,7 +162,7 @@ function instructionsOf(dockerfile: string): [instruction: string, rest: string]
     .map((line) => [line.split(' ', 1)[0]!.toUpperCase(), line.slice(line.indexOf(' ') + 1).trim()]);
 }
 
-/** Only files that .dockerignore lets through reach a build. */
+/** Only files that .dockerignore allows are in the build context. */
 function contextPath(path: string): string {
   const allowed = readFileSync(join(CONTEXT, '.dockerignore'), 'utf8')
     .split('\n')
@@ -168,7 +171,7 @@ function contextPath(path: string): string {
   return join(CONTEXT, path);
 }
 
-/** The package that the Dockerfile installs. */
+/** Adds the package that the Dockerfile installs. */
 function addBusybox(root: string): void {
   const licence = join(root, 'usr/share/doc/busybox-static/copyright');
   for (const folder of ['usr/bin', dirname(licence)]) mkdirSync(resolve(root, folder), { recursive: true });

@@ -1,4 +1,4 @@
-/** Values as the Kubernetes API server stores them, encoded by hand: `k8s\0`, runtime.Unknown, and the object with its metadata in field 1. */
+/** Encodes values as the Kubernetes API server stores them: `k8s\0`, runtime.Unknown, and the object with its metadata in field 1. */
 import { encode, type Field } from './wire.ts';
 
 export interface KubernetesFields {
@@ -6,7 +6,7 @@ export interface KubernetesFields {
   readonly kind: string;
   readonly namespace?: string;
   readonly name: string;
-  /** What follows the metadata. */
+  /** The fields after the metadata. */
   readonly rest?: readonly Field[];
 }
 

@@ -4,19 +4,19 @@ import { seeded, type Random } from './random.ts';
 import type { Rpc } from './rpc.ts';
 import { encode, integer, messages } from './wire.ts';
 
-/** etcd refuses requests above 1.5 MiB and transactions above 128 operations. */
+/** etcd rejects requests above 1.5 MiB and transactions with more than 128 operations. */
 const MAX_REQUEST_BYTES = 1024 * 1024;
 const MAX_PUTS = 100;
 
 export interface FillOptions {
   readonly keys: number;
-  /** Number of the first one; 0 when not given. */
+  /** The number of the first key; 0 by default. */
   readonly first?: number;
   readonly valueBytes: number;
   readonly seed?: number;
-  /** Text like that of Kubernetes objects, which zstd -1 makes about five times smaller; otherwise random bytes. */
+  /** Use text that resembles Kubernetes objects, which zstd -1 compresses about 5:1, instead of random bytes. */
   readonly compressible?: boolean;
-  /** Keys are this and eight digits. */
+  /** Each key is this prefix followed by eight digits. */
   readonly prefix?: string;
   readonly onProgress?: (keysWritten: number) => void;
 }
@@ -26,7 +26,10 @@ export interface Filled {
   readonly revision: bigint;
 }
 
-/** Writes many keys fast: transactions of up to 100 puts, four under way. The keys and values depend on the seed alone, their revisions do not. */
+/**
+ * Writes many keys quickly, in four concurrent transactions of up to 100 puts. Keys and values depend only on the seed;
+ * their revisions do not.
+ */
 export async function fill(rpcs: readonly Rpc[], options: FillOptions): Promise<Filled> {
   const { keys, first = 0, valueBytes, seed = 1, compressible = true, prefix = '/fill/', onProgress } = options;
   const batch = Math.max(1, Math.min(MAX_PUTS, Math.floor(MAX_REQUEST_BYTES / (valueBytes + prefix.length + 32))));
@@ -37,14 +40,14 @@ export async function fill(rpcs: readonly Rpc[], options: FillOptions): Promise<
     while (next < keys) {
       const from = next;
       const to = (next = Math.min(keys, from + batch));
-      // Seeded by batch, so that the order in which the workers come does not matter.
+      // Each batch has its own seed, so the order of the workers does not matter.
       const value = values(seed * 1_000_003 + from, valueBytes, compressible);
       const puts: [number, Buffer][] = [];
       for (let key = from; key < to; key++) {
         const put = encode([1, prefix + String(first + key).padStart(8, '0')], [2, value()]);
         puts.push([2, encode([2, put])]);
       }
-      // The same keys and values once more do no harm but to the count of revisions.
+      // A retry writes the same keys and values, so it only adds a revision.
       const reply = await patiently(() => rpc.call('etcdserverpb.KV/Txn', encode(...puts), { timeoutMs: 60_000 }));
       const written = integer(messages(reply, 1)[0]!, 3);
       if (written > revision) revision = written;
@@ -56,7 +59,7 @@ export async function fill(rpcs: readonly Rpc[], options: FillOptions): Promise<
   return { keys, revision };
 }
 
-/** A source of values; every one differs, each comes anew from the seed. */
+/** Returns a generator of distinct values that is reproducible from the seed. */
 export function values(seed: number, valueBytes: number, compressible: boolean): () => Buffer {
   const random = seeded(seed);
   if (!compressible) return () => random.fill(Buffer.allocUnsafe(valueBytes));
@@ -67,7 +70,7 @@ export function values(seed: number, valueBytes: number, compressible: boolean):
   };
 }
 
-/** About 320 bytes as an API server writes them, a fifth of it unlike anything before. */
+/** Returns about 320 bytes as an API server would write them, of which a fifth is unique. */
 function fragment(random: Random): string {
   const noise = random.fill(Buffer.allocUnsafe(64)).toString('hex');
   return (
@@ -82,9 +85,9 @@ const NAMESPACES = ['default', 'kube-system', 'monitoring', 'ingress-nginx', 'pa
 export interface WriterCounters {
   readonly written: number;
   readonly failed: number;
-  /** The longest time between two acknowledged writes, the time since the last one included. */
+  /** The longest time between two acknowledged writes, including the time since the last write. */
   readonly longestGapMs: number;
-  /** Revision of the last acknowledged write. */
+  /** The revision of the last acknowledged write. */
   readonly revision: bigint;
 }
 
@@ -93,7 +96,7 @@ export interface Writer {
   stop(): Promise<WriterCounters>;
 }
 
-/** Puts one small key after the other until it is stopped, going on to the next endpoint when one fails. */
+/** Puts small keys one at a time until stopped, and fails over to the next endpoint on an error. */
 export function startWriter(rpcs: readonly Rpc[], options: { perSecond?: number; prefix?: string; valueBytes?: number } = {}): Writer {
   const { perSecond = 100, prefix = '/writer/', valueBytes = 64 } = options;
   const stopping = new AbortController();
@@ -109,7 +112,7 @@ export function startWriter(rpcs: readonly Rpc[], options: { perSecond?: number;
     for (let key = 0; !stopping.signal.aborted; key++) {
       const value = random.fill(Buffer.allocUnsafe(valueBytes));
       try {
-        // Long: a machine that stands still for a second is no failure of the cluster.
+        // The timeout is long, because a host that stalls for a second is not a cluster failure.
         const reply = await rpcs[use % rpcs.length]!.call('etcdserverpb.KV/Put', encode([1, `${prefix}${key % 1000}`], [2, value]), {
           timeoutMs: 5_000,
         });
@@ -118,7 +121,7 @@ export function startWriter(rpcs: readonly Rpc[], options: { perSecond?: number;
         longestGapMs = gap();
         last = performance.now();
       } catch {
-        // Faults are what the tests make: they are counted.
+        // The tests inject faults on purpose, so failures are only counted.
         failed++;
         use++;
       }

@@ -1,4 +1,4 @@
-/** Makes the program that the tests start as a command line, once for all files of a run. */
+/** Builds the CLI that the tests start, once per test run. */
 import { programAsFiles } from '../../tools/package/files.ts';
 
 /** Vitest's workers inherit the environment. */

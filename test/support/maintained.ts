@@ -1,4 +1,4 @@
-/** What tests of maintenance do to a cluster besides maintaining it, and how it must be afterwards. */
+/** Helpers for maintenance tests: they prepare and disturb a cluster, and check its state afterwards. */
 import { watch } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -18,7 +18,7 @@ import { encode, integer, messages } from './wire.ts';
 const EMPTY = Buffer.alloc(0);
 const DEFRAGMENT = 'etcdserverpb.Maintenance/Defragment';
 
-/** Small files, no waiting, and thresholds that little data crosses. */
+/** Suits small databases: no waiting, and thresholds that little data exceeds. */
 const MAINTENANCE = {
   settle: '0s',
   freeShare: '30%',
@@ -29,16 +29,16 @@ const MAINTENANCE = {
   restartQuiet: '0s',
 };
 
-/** As long as the product waits: members may be slow on a busy machine. */
+/** Uses the product's timeouts, because members may be slow on a busy host. */
 const UNHURRIED: Pace = { ...PACE, pollMs: 200, tellMs: 1_000 };
 
-/** Moments instead of minutes, for rounds that fail because a member is dead or cut off. */
+/** Seconds instead of minutes, for rounds that fail because a member is dead or partitioned. */
 export const QUICK: Partial<Pace> = { deadMs: 1_500, leaderMs: 10_000, recoverMs: 20_000, patienceMs: 6_000 };
 
 export interface MaintainedOptions {
   readonly folder: string;
   readonly cluster: Pick<Cluster, 'endpoints'>;
-  /** Further keys of `maintenance` and of the cluster. */
+  /** Additional options for `maintenance` and for the cluster. */
   readonly maintenance?: Readonly<Record<string, unknown>>;
   readonly clusterOptions?: Readonly<Record<string, unknown>>;
   readonly pace?: Partial<Pace>;
@@ -52,7 +52,7 @@ export interface Maintained extends Product {
 }
 
 export const ROUTINE = { kind: 'routine' } as const;
-/** As `defrag --all --yes` asks. */
+/** The request that `defrag --all --yes` makes. */
 export const ALL = { kind: 'defrag', members: 'all', worthwhile: false, degraded: false, yes: true } as const;
 
 export function maintained({ maintenance, clusterOptions, pace: usual, ...options }: MaintainedOptions): Maintained {
@@ -70,28 +70,31 @@ export function maintained({ maintenance, clusterOptions, pace: usual, ...option
   };
 }
 
-/** A clock that is off by so much, and goes on from there. */
+/** Returns a running clock with this offset. */
 export function clockOff(ms: number): { now: () => Date } {
   return { now: () => new Date(Date.now() + ms) };
 }
 
 export interface Frozen {
   readonly member: string;
-  /** It led when it was asked. */
+  /** The member was the leader when it received the call. */
   readonly led: boolean;
-  /** Another member had not answered its own Defragment yet. */
+  /** Another member had not yet responded to its own Defragment call. */
   readonly overlapped: boolean;
 }
 
 export interface DefragWatch {
-  /** Every Defragment that a member got, in order. */
+  /** Every Defragment call that a member received, in order. */
   readonly frozen: Frozen[];
-  /** Called when the member has been recorded and before it is asked; and when it has answered and before the client knows. */
+  /**
+   * `before` runs after the call is recorded and before it is forwarded. `after` runs after the member responds and
+   * before the client sees the response.
+   */
   before: ((member: Member) => Promise<unknown> | void) | undefined;
   after: ((member: Member) => Promise<unknown> | void) | undefined;
 }
 
-/** Watches every Defragment of a cluster with `proxies`, from now on. */
+/** Starts recording every Defragment call in a cluster with `proxies`. */
 export function watchDefrags(cluster: Cluster): DefragWatch {
   const watching: DefragWatch = { frozen: [], before: undefined, after: undefined };
   const inflight = new Map<Member, number>();
@@ -101,7 +104,7 @@ export function watchDefrags(cluster: Cluster): DefragWatch {
       before: async () => {
         const overlapped = [...inflight].some(([other, calls]) => other !== member && calls > 0);
         count(1);
-        // Nothing is known of one that is frozen already.
+        // A member that is already blocked reports no status.
         const led = await member.status().then(
           ({ leader, memberId }) => leader === memberId,
           () => false,
@@ -114,43 +117,43 @@ export function watchDefrags(cluster: Cluster): DefragWatch {
         count(-1);
       },
       lost: () => count(-1),
-      // A process that is killed leaves the member as it is.
+      // Killing the client does not stop the defragmentation.
       abandoned: () => void thawed(member).then(() => count(-1)),
     });
   }
   return watching;
 }
 
-/** Once it answers a linearizable read; a call that has just come has begun by then. */
+/** Waits until the member serves a linearizable read. The initial delay lets a call that just arrived start. */
 async function thawed(member: Member): Promise<void> {
   await delay(50);
   await member.rpc.call('etcdserverpb.KV/Range', encode([1, 'thawed']), { timeoutMs: 60_000 }).catch(() => undefined);
 }
 
-/** What every round owes, whatever else happens: one at a time, and no leader. */
+/** Asserts what every round must guarantee: one member at a time, and never the leader. */
 export function expectCareful({ frozen }: DefragWatch): void {
   expect(frozen.filter(({ led, overlapped }) => led || overlapped)).toEqual([]);
 }
 
 export interface Garbage {
-  /** What stays in use, and what is written and deleted besides. */
+  /** How much data stays in use, and how much more is written and deleted. */
   readonly keptMib?: number;
   readonly freedMib?: number;
-  /** So that a second heap of it does not reuse the pages of the first. */
+  /** Use a different seed so that a second batch does not reuse the pages of the first. */
   readonly seed?: number;
 }
 
-/** So much stays that its copy takes long enough for `whileFrozen`. */
+/** Keeps enough data that copying it takes long enough for `whileFrozen`. */
 export const LONG_FREEZE: Garbage = { keptMib: 4, freedMib: 8 };
 
-/** Writes, deletes and compacts, so that each member's file has free pages; returns when all members have freed them. */
+/** Writes, deletes and compacts so that each member's database has free pages. Returns when all members have freed them. */
 export async function makeGarbage(cluster: Cluster, { keptMib = 2, freedMib = 6, seed = 1 }: Garbage = {}): Promise<void> {
   const keys = (mib: number): number => mib * 100;
   const fill = { valueBytes: 10_000, compressible: false, seed };
   await cluster.fill({ ...fill, keys: keys(keptMib), prefix: '/kept/' });
   await cluster.fill({ ...fill, keys: keys(freedMib), prefix: '/freed/' });
   await cluster.etcdctl(['del', '/freed/', '--prefix']);
-  // The leader may apply it a moment after the member that answered; one revision less, and nothing of it is freed.
+  // The leader may apply the delete slightly after the member that responded. Compacting one revision earlier would free nothing.
   const revisions = await Promise.all(running(cluster).map(async (member) => (await member.status()).revision));
   const newest = revisions.reduce((most, revision) => (revision > most ? revision : most), 0n);
   await cluster.etcdctl(['compact', '--physical', String(newest)]);
@@ -160,12 +163,12 @@ export async function makeGarbage(cluster: Cluster, { keptMib = 2, freedMib = 6,
       await patiently(() => cluster.members[0]!.rpc.call('etcdserverpb.KV/Put', encode([1, '/kept/tick'], [2, 'x'])));
       return (await Promise.all(running(cluster).map(freeShare))).every((share) => share > 0.5);
     },
-    'a member has not freed what was deleted',
+    'a member has not freed the deleted data',
     { everyMs: 100 },
   );
 }
 
-/** What was done so far is forgotten: cooldowns and backoffs of an earlier test. */
+/** Clears the maintenance record, including cooldowns and backoffs from earlier tests. */
 export async function forget(cluster: Cluster): Promise<void> {
   await cluster.etcdctl(['del', '/etcd-warden/maintenance/', '--prefix']);
 }
@@ -176,8 +179,9 @@ async function freeShare(member: Member): Promise<number> {
 }
 
 /**
- * Acts as soon as the member copies its database: etcd writes the copy to `db.tmp.<number>` beside it (server/storage/backend/backend.go, defrag).
- * @returns resolves when `act` has; never, when the member is not defragmented before the end of the test
+ * Calls `act` as soon as the member starts copying its database. etcd writes the copy to `db.tmp.<number>` in the same
+ * directory (defrag in server/storage/backend/backend.go).
+ * @returns a promise that resolves after `act`, or never if the member is not defragmented during the test
  */
 export function whileFrozen(member: Member, act: () => Promise<unknown> | void): Promise<void> {
   return new Promise((resolve, reject) => {
@@ -186,13 +190,13 @@ export function whileFrozen(member: Member, act: () => Promise<unknown> | void):
       watcher.close();
       Promise.resolve(act()).then(() => resolve(), reject);
     });
-    // The folder goes with its cluster.
+    // The directory is removed with its cluster.
     watcher.on('error', () => watcher.close());
     onTestFinished(() => watcher.close());
   });
 }
 
-/** Holds a snapshot stream of a member open without reading on, as a stalled client does. Resolves when the stream has begun. */
+/** Opens a snapshot stream on a member and stops reading, like a stalled client. Resolves when the stream has started. */
 export async function stalledSnapshot(member: Member): Promise<{ close(): void }> {
   const { connect: dial } = await import('node:http2');
   const session = dial(member.direct);
@@ -214,11 +218,11 @@ export async function stalledSnapshot(member: Member): Promise<{ close(): void }
 }
 
 /**
- * The cluster is as it was before: nobody is missing, one leader, no alarm, a put through every member, and the same data in each.
- * Alarms that the test armed itself and that must stay are to be disarmed before.
+ * Asserts that the cluster is healthy: all members run, agree on one leader, accept a put and have the same data, and
+ * no alarm is active. The test must first disarm any alarm that it raised and expects to remain.
  */
 export async function expectHealthy(cluster: Cluster): Promise<void> {
-  for (const member of cluster.members) expect(member.running(), `${member.name} runs`).toBe(true);
+  for (const member of cluster.members) expect(member.running(), `${member.name} is running`).toBe(true);
   await Promise.all(cluster.members.map((member) => member.waitHealthy()));
   expect(await cluster.alarms()).toEqual([]);
   for (const member of cluster.members)
@@ -229,11 +233,11 @@ export async function expectHealthy(cluster: Cluster): Promise<void> {
       statuses = await Promise.all(cluster.members.map((member) => member.status()));
       return new Set(statuses.map(({ leader }) => leader)).size === 1 && statuses[0]!.leader !== 0n;
     },
-    () => `the members do not agree who leads: ${statuses.map(({ leader }) => leader.toString(16)).join(', ')}`,
+    () => `the members disagree about the leader: ${statuses.map(({ leader }) => leader.toString(16)).join(', ')}`,
   );
   const revision = statuses.map((status) => status.revision).reduce((a, b) => (a < b ? a : b));
   let hashes: string[] = [];
-  // A compaction that one member has finished and another has not makes a difference that is none.
+  // Hashes differ temporarily while only some members have finished a compaction.
   await until(
     async () => {
       hashes = await Promise.all(cluster.members.map((member) => hashOf(member, revision)));
@@ -244,13 +248,13 @@ export async function expectHealthy(cluster: Cluster): Promise<void> {
   );
 }
 
-/** Hash and compact revision, at a revision. */
+/** Returns the hash and the compact revision at a revision. */
 async function hashOf(member: Member, revision: bigint): Promise<string> {
   const reply = await member.rpc.call('etcdserverpb.Maintenance/HashKV', encode([1, revision]));
   return `${integer(reply, 2).toString(16)} after ${integer(reply, 3)}`;
 }
 
-/** Whether the member takes a put: not while NOSPACE is armed. */
+/** Whether the member accepts a put, which it does not while NOSPACE is active. */
 export async function takesPuts(member: Member): Promise<boolean> {
   const rpc = connect(member.direct);
   try {
@@ -264,7 +268,7 @@ export async function takesPuts(member: Member): Promise<boolean> {
   }
 }
 
-/** Ids in the member list, as hex. */
+/** Returns the IDs in the member list, in hex. */
 export async function memberIds(cluster: Cluster): Promise<string[]> {
   const reply = await patiently(async () => (await cluster.leader()).rpc.call('etcdserverpb.Cluster/MemberList', EMPTY));
   return messages(reply, 2).map((member) => integer(member, 1).toString(16));
@@ -274,7 +278,7 @@ function running(cluster: Cluster): Member[] {
   return cluster.members.filter((member) => member.running());
 }
 
-/** Rewrites the same megabyte until etcd arms NOSPACE: nearly all of the file is history. */
+/** Rewrites the same megabyte until etcd raises NOSPACE, so that nearly the whole database is history. */
 export async function exhaustByHistory(cluster: Cluster): Promise<void> {
   const fill = { keys: 100, valueBytes: 10_000, compressible: false, prefix: '/history/' };
   for (let seed = 1, full = false; !full; seed++) {
@@ -289,7 +293,7 @@ export async function exhaustByHistory(cluster: Cluster): Promise<void> {
   await until(async () => (await cluster.alarms()).length > 0, 'NOSPACE was not raised');
 }
 
-/** With everything that the round says of itself in the message. */
+/** Asserts the round's outcome. The failure message includes everything that the round reported. */
 export function expectOutcome(round: RoundResult, ...outcomes: readonly RoundResult['outcome'][]): void {
   const said = [
     ...round.actions.map(({ message }) => message),

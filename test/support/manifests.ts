@@ -2,7 +2,7 @@ import { newId } from '../../src/format/ids.ts';
 import type { RestoreRecord } from '../../src/format/restore-record.ts';
 import type { Acceptance, Check, Manifest } from '../../src/format/types.ts';
 
-/** Chance from a seed (a linear congruential generator): tests that fail are repeatable. */
+/** Generates seeded random bytes with a linear congruential generator, so that failures are reproducible. */
 export function seededBytes(seed: number): (length: number) => Uint8Array {
   let state = seed >>> 0;
   return (length) =>
@@ -15,10 +15,10 @@ export function seededBytes(seed: number): (length: number) => Uint8Array {
 export const LINEAGE_ONE = '0123456789abcdef';
 export const LINEAGE_TWO = 'zyxwvtsrqpnmkjhg';
 
-/** `undefined` takes an optional field away. */
+/** `undefined` removes an optional field. */
 export type ManifestFields = { readonly [Name in keyof Manifest]?: Manifest[Name] | undefined };
 
-/** A whole manifest as a backup writes it; `time` (and so the id) and any field can be given. */
+/** A complete manifest as a backup writes it. Any field can be overridden; `time` also determines the ID. */
 export function sampleManifest(fields: ManifestFields = {}): Manifest {
   const time = fields.time ?? '2026-11-22T10:00:00.123Z';
   return {
@@ -67,7 +67,7 @@ export function sampleAcceptance(fields: Partial<Acceptance> = {}): Acceptance {
   };
 }
 
-/** What a restore of the sample backup to three members made; `undefined` takes an optional field away. */
+/** The record of restoring the sample backup to three members. `undefined` removes an optional field. */
 export function sampleRestore(fields: { readonly [Name in keyof RestoreRecord]?: RestoreRecord[Name] | undefined } = {}): RestoreRecord {
   return {
     schema: 1,

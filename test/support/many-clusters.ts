@@ -6,13 +6,16 @@ import { decodeManifest, encodeManifest } from '../../src/format/manifest.ts';
 import type { Manifest } from '../../src/format/types.ts';
 import { seededBytes } from './manifests.ts';
 
-/** A backup in a folder, such as a bucket of VersityGW. */
+/** A backup in a directory, such as a VersityGW bucket. */
 export interface FoundBackup {
   readonly folder: string;
   readonly manifest: Manifest;
 }
 
-/** The only backup of a cluster. @param store the folder of the store */
+/**
+ * Reads the only backup of a cluster.
+ * @param store the store's directory
+ */
 export function backupIn(store: string, cluster: string): FoundBackup {
   const folder = join(store, cluster);
   const [name] = readdirSync(folder).filter((each) => each.endsWith('.json'));
@@ -21,7 +24,7 @@ export function backupIn(store: string, cluster: string): FoundBackup {
   return { folder: store, manifest: decoded.manifest };
 }
 
-/** A whole manifest with a few bytes of data, for what reads only lists. */
+/** Writes a complete manifest with a few bytes of data, for code that only lists backups. */
 export function writeBackup(store: string, manifest: Manifest): FoundBackup {
   const { cluster, id, revision, stored } = manifest;
   mkdirSync(join(store, cluster), { recursive: true });
@@ -31,10 +34,10 @@ export function writeBackup(store: string, manifest: Manifest): FoundBackup {
 }
 
 /**
- * Puts copies of one backup under the name of another cluster, with manifests as that cluster would write them. Only the
- * newest copy needs data of its own, which a test may damage; the others share theirs.
- * @param times in ms since 1970, oldest first
- * @param store the folder of the store for the copies; by default that of the backup
+ * Writes copies of one backup under a different cluster name, with manifests as that cluster would write them. Only the
+ * newest copy has its own data file, which a test may damage; the other copies are hard links.
+ * @param times Unix times in ms, oldest first
+ * @param store the store directory for the copies; by default that of the backup
  */
 export function copyAs({ folder, manifest }: FoundBackup, cluster: string, times: readonly number[], store = folder): Manifest[] {
   const random = seededBytes(cluster.length + times.length);

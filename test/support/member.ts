@@ -4,7 +4,7 @@ import { freeze, IN_TEST, startProcess, until, type Running } from './processes.
 import { connect, type Rpc, type TlsFiles, type TokenSource } from './rpc.ts';
 import { integer, messages, text, type Message } from './wire.ts';
 
-/** What a member says of itself; ids as bigint. */
+/** The status that a member reports, with IDs as bigint. */
 export interface Status {
   readonly clusterId: bigint;
   readonly memberId: bigint;
@@ -17,60 +17,66 @@ export interface Status {
   readonly isLearner: boolean;
 }
 
-/** One etcd process of a test cluster, started again on the same ports and data by `restart`. */
+/** One etcd process of a test cluster. `restart` reuses its ports and data. */
 export interface Member {
   readonly name: string;
-  /** As clients are told; a proxy may be there. */
+  /** The advertised client URL, which may point to a proxy. */
   readonly endpoint: string;
-  /** Past any proxy. */
+  /** The client URL that bypasses any proxy. */
   readonly direct: string;
   readonly peer: string;
-  /** Plain http whatever the TLS settings: /metrics and /health. */
+  /** Serves /metrics and /health over plain HTTP, regardless of the TLS settings. */
   readonly metrics: string;
   readonly dataDir: string;
-  /** Of the process that runs now. */
+  /** The PID of the current process. */
   readonly pid: number;
-  /** Calls to exactly this member. */
+  /** A connection to this member only. */
   readonly rpc: Rpc;
   running(): boolean;
   output(): string;
   status(timeoutMs?: number): Promise<Status>;
-  /** Sends the signal; with SIGKILL or SIGTERM resolves when the process is gone. */
+  /** Sends the signal. For SIGKILL and SIGTERM, resolves when the process has exited. */
   kill(signal?: NodeJS.Signals): Promise<void>;
-  /** Ends it as an administrator would. */
+  /** Stops the member gracefully. */
   stop(): Promise<void>;
-  /** Starts it again after `kill` or `stop`; `flags` count from now on. With `wait: false` it does not wait for health (no quorum, alarms). */
+  /**
+   * Restarts the member after `kill` or `stop`. `flags` replaces its flags from now on. `wait: false` skips the health
+   * check, for cases with alarms or without quorum.
+   */
   restart(options?: { flags?: readonly string[]; wait?: boolean }): Promise<void>;
-  /** Freezes the process: its sockets accept connections and never answer. */
+  /** Pauses the process: its sockets accept connections but never respond. */
   pause(): void;
   resume(): void;
-  /** A linearizable read succeeds through it; alarms are not held against it. */
+  /** Waits until a linearizable read through this member succeeds. Alarms are ignored. */
   waitHealthy(timeoutMs?: number): Promise<void>;
 }
 
 export interface MemberSettings {
   readonly program: string;
   readonly name: string;
-  /** What it advertises to clients and to other members. */
+  /** The URLs advertised to clients and peers. */
   readonly endpoint: string;
   readonly peer: string;
-  /** Where it listens for them. */
+  /** The URLs on which the member listens. */
   readonly listen: { readonly client: string; readonly peer: string };
   readonly metrics: string;
   readonly dataDir: string;
   readonly flags: readonly string[];
   readonly tls?: TlsFiles | undefined;
-  /** Asked at each use, since authentication is switched on when the cluster runs. */
+  /** Called on each use, because authentication is enabled after the cluster has started. */
   readonly token: () => TokenSource | undefined;
 }
 
-/** Members may be added, promoted and removed at once; else etcd wants all of them connected for five seconds (server.go, mayAddMember). */
+/**
+ * Allows members to be added, promoted and removed immediately. Otherwise etcd requires all members to have been
+ * connected for five seconds (mayAddMember in server.go).
+ */
 export const ANY_TIME = '--strict-reconfig-check=false';
 
-/** In tests, many members share two cores. Threads that look for work would take a third of the time of an idle member. */
+/** In tests, many members share two cores. Spinning Go threads would use a third of an idle member's CPU time. */
 const ONE_THREAD = IN_TEST ? { GOMAXPROCS: '1' } : {};
 
-/** Starts the process and returns at once. */
+/** Starts the process and returns immediately. */
 export function startMember(settings: MemberSettings): Member {
   const { name, endpoint, peer, listen, metrics, dataDir } = settings;
   let flags = settings.flags;
@@ -103,7 +109,7 @@ export function startMember(settings: MemberSettings): Member {
 
   async function kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     process.kill(signal);
-    // A frozen process takes no SIGTERM before it is thawed.
+    // A paused process does not handle SIGTERM until it is resumed.
     if (signal === 'SIGTERM') process.kill('SIGCONT');
     if (signal === 'SIGKILL' || signal === 'SIGTERM') await process.exited;
   }
@@ -137,11 +143,11 @@ export function startMember(settings: MemberSettings): Member {
     },
     resume: () => process.kill('SIGCONT'),
     async waitHealthy(timeoutMs = 60_000) {
-      let answer = 'no answer';
+      let answer = 'no response';
       await until(
         async () => {
           if (process.result() !== undefined)
-            throw new Error(`${name} ended with ${JSON.stringify(process.result())}:\n${process.output().slice(-4_000)}`);
+            throw new Error(`${name} exited with ${JSON.stringify(process.result())}:\n${process.output().slice(-4_000)}`);
           answer = await health(metrics);
           return /"health":\s*"true"/.test(answer);
         },
@@ -185,7 +191,7 @@ function health(metrics: string): Promise<string> {
       response.on('end', () => resolve(body));
       response.on('error', (error) => resolve(error.message));
     });
-    request.on('timeout', () => request.destroy(new Error('no answer in 5 s')));
+    request.on('timeout', () => request.destroy(new Error('no response within 5 s')));
     request.on('error', (error) => resolve(error.message));
   });
 }

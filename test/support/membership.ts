@@ -1,5 +1,5 @@
 import type { MemberStatus, ClusterView, Member } from '../../src/etcd/types.ts';
-/** Sights of memberships for the pure parts: three healthy voters of etcd 3.6, and whatever a test changes. */
+/** Cluster views for tests of pure membership code: three healthy etcd 3.6 voters, plus whatever a test overrides. */
 
 export const CLUSTER = 0xc1n;
 
@@ -9,9 +9,9 @@ export interface Told {
   readonly peerUrls?: readonly string[];
   readonly version?: string;
   readonly lag?: bigint;
-  /** Of its Status; 0n = it knows none. */
+  /** The leader in the member's status; 0n if it has none. */
   readonly leader?: bigint;
-  /** `healthy`: answers reads. `deaf`: answers Status alone. `down`: was started, does not answer. `unstarted`: never was. */
+  /** `healthy` serves reads. `deaf` responds only to Status. `down` was started but does not respond. `unstarted` was never started. */
   readonly is?: 'healthy' | 'deaf' | 'down' | 'unstarted';
 }
 
@@ -73,7 +73,7 @@ export function sightOf(members: readonly Member[], part: Partial<ClusterView> =
   };
 }
 
-/** A member that answers with this status; without one it is silent. */
+/** Builds a member that responds with this status, or an unreachable member if there is none. */
 export function memberOf(status: MemberStatus | undefined, { name = status?.name ?? '', endpoint = status?.endpoint ?? '' } = {}): Member {
   return {
     id: status?.memberId ?? 99n,
@@ -92,7 +92,7 @@ export function memberOf(status: MemberStatus | undefined, { name = status?.name
   };
 }
 
-/** The look at a cluster whose members answer with these statuses. */
+/** Builds the view of a cluster whose members respond with these statuses. */
 export function viewOfStatuses(statuses: readonly MemberStatus[], part: Partial<ClusterView> = {}): ClusterView {
   const alarms = new Map(statuses.flatMap((one) => one.alarms).map((alarm) => [`${alarm.type} ${alarm.memberId}`, alarm]));
   return sightOf(

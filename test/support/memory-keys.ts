@@ -1,16 +1,16 @@
-/** A small etcd of the tests: keys with mod revisions, transactions on conditions, answers that get lost. And a directory of keys in memory. */
+/** A minimal in-memory etcd with mod revisions, conditional transactions and lost responses, and an in-memory key directory. */
 import { keyText, type ConditionalPut, type KeysClient, type LiveKey, type PutOutcome } from '../../src/etcd/keys.ts';
 import type { KeyDirectory, KeyEntry } from '../../src/inspect/types.ts';
 
 export interface MemoryKeys extends Pick<KeysClient, 'read' | 'put' | 'leaseLives'> {
   readonly keys: Map<string, LiveKey>;
   readonly leases: Set<bigint>;
-  /** Transactions that were asked for, in their order. */
+  /** The requested transactions, in order. */
   readonly transactions: (readonly ConditionalPut[])[];
   revision: bigint;
   set(key: string, value: string, lease?: bigint): void;
   remove(key: string): void;
-  /** Instead of each further transaction; what it does not answer is carried out as always. */
+  /** Intercepts each later transaction. If it returns undefined, the transaction is applied normally. */
   before: ((puts: readonly ConditionalPut[], carryOut: () => PutOutcome) => PutOutcome | undefined) | undefined;
 }
 
@@ -59,12 +59,12 @@ export function memoryKeys(): MemoryKeys {
 export interface MemoryRecord {
   readonly key: string;
   readonly main: number;
-  /** Undefined = a tombstone. */
+  /** Undefined for a tombstone. */
   readonly value: string | undefined;
   readonly lease?: bigint;
 }
 
-/** The records in any order of keys; those of one key oldest first. */
+/** Keys may be in any order, but the records of each key must be oldest first. */
 export function memoryDirectory(records: readonly MemoryRecord[]): KeyDirectory {
   const values = new Map<string, Buffer>();
   const grouped = new Map<string, MemoryRecord[]>();

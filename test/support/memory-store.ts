@@ -6,18 +6,21 @@ import type { DeleteResult, ObjectInfo, Store, StoredObject, SweepReport } from 
 
 export type StoreVerb = 'check' | 'put' | 'upload' | 'get' | 'stream' | 'head' | 'list' | 'delete' | 'sweep';
 
-/** A store in memory: for unit tests of everything that sits on stores. It keeps the contract of src/store/types.ts and can be told to fail. */
+/**
+ * An in-memory store for unit tests of code that uses stores. It implements the contract in src/store/types.ts and
+ * supports fault injection.
+ */
 export interface MemoryStore extends Store {
   readonly objects: Map<string, { readonly body: Buffer; readonly modified: Date }>;
   /** Every call in order, such as `put prod/x.json`. */
   readonly calls: string[];
-  /** When objects are written; tests move it. */
+  /** The modification time of new objects. Tests may change it. */
   now: Date;
-  /** Makes each call of this verb whose key (or prefix) contains `part` fail with `error`. */
+  /** Makes each call of this operation fail with `error` if its key or prefix contains `part`. */
   fail(verb: StoreVerb, error: Error, part?: string): void;
-  /** Ends all failures. */
+  /** Clears all injected failures. */
   heal(): void;
-  /** Deletes of this key are denied, as an object lock does. */
+  /** Denies deletes of this key, like an object lock. */
   lock(key: string, until?: Date): void;
   /** What the next sweep reports as removed. */
   leftovers: SweepReport['removed'];

@@ -1,4 +1,4 @@
-/** Runs before each file of integration tests: sets up the programs that the file names, and has `program()` refuse all others. */
+/** Runs before each integration test file: sets up the binaries that the file names, and makes `program()` refuse all others. */
 import { readFileSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ const programs = readManifest();
 const missing = expandPrograms(named).filter((name) => !usable(programs[name]));
 if (missing.length > 0) await setUp(missing);
 
-/** Several files may do this at once, and `npm test` does it in the background: each program is made once. */
+/** Several files may do this concurrently, and `npm test` does it in the background. Each binary is still built only once. */
 async function setUp(names: readonly string[]): Promise<void> {
   const running = startProcess(process.execPath, [SETUP, ...names]);
   setPriority(running.pid, constants.priority.PRIORITY_BELOW_NORMAL);

@@ -1,4 +1,4 @@
-/** An etcd that is to join a cluster of a test: its addresses exist before it runs, as a machine's do before its member is added. */
+/** An etcd that will join a test cluster. Its addresses exist before it runs, as a host's do before its member is added. */
 import { join } from 'node:path';
 import { program } from '../../tools/programs.ts';
 import type { Cluster } from './cluster.ts';
@@ -11,7 +11,7 @@ export interface Newcomer {
   readonly peerUrl: string;
   readonly clientUrl: string;
   readonly dataDir: string;
-  /** Runs it with these flags besides its addresses, as `member add` prints them. */
+  /** Starts etcd with its addresses and these flags, as printed by `member add`. */
   start(flags: readonly string[]): Member;
   stop(): Promise<void>;
 }

@@ -1,13 +1,13 @@
-/** Runs before each file of integration tests. One process runs many files, and the next one must find nothing of this one. */
+/** Runs before each integration test file. One process runs many files, so each must leave no state behind. */
 import { Socket } from 'node:net';
 import { afterAll, vi } from 'vitest';
 import { cleanUp } from './watchdog.ts';
 
 const environment = { ...process.env };
-/** only-loopback.ts replaces it. */
+/** Saved because only-loopback.ts replaces it. */
 const { connect } = Socket.prototype;
 
-// Vitest calls the first of these hooks last.
+// Vitest runs the first registered hook last.
 afterAll(async () => {
   Socket.prototype.connect = connect;
   vi.unstubAllEnvs();

@@ -1,4 +1,4 @@
-/** A client that notes every write that was acknowledged, with all that etcd says of it. */
+/** A client that records every acknowledged write with the metadata that etcd returned. */
 import type { Rpc } from './rpc.ts';
 import { bytes, encode, integer, messages } from './wire.ts';
 import type { Cluster } from './cluster.ts';
@@ -13,7 +13,7 @@ export interface NotedWrite {
 
 export interface NotedWriter {
   readonly noted: readonly NotedWrite[];
-  /** Resolves when no answer can come any more. */
+  /** Resolves when no request is in flight. */
   stop(): Promise<void>;
 }
 
@@ -21,7 +21,7 @@ const WORKERS = 6;
 const KEYS = 7;
 const LEASE = 77n;
 
-/** Each worker overwrites keys of its own, so that it knows their versions. Every second write has a lease. */
+/** Each worker overwrites only its own keys, so it knows their versions. Every second write has a lease. */
 export async function startNotedWriter(cluster: Cluster): Promise<NotedWriter> {
   const rpcs = cluster.members.map((member) => member.rpc);
   await rpcs[0]!.call('etcdserverpb.Lease/LeaseGrant', encode([1, 3600], [2, LEASE]));
@@ -37,7 +37,7 @@ export async function startNotedWriter(cluster: Cluster): Promise<NotedWriter> {
       const reply = await rpc
         .call('etcdserverpb.KV/Put', encode([1, key], [2, value], [3, lease]), { timeoutMs: 3_000 })
         .catch(() => undefined);
-      // What became of it is unknown, and so is the version of the next one.
+      // The outcome of this write is unknown, and so is the version of the next.
       if (reply === undefined) return;
       const version = (versions.get(key) ?? 0n) + 1n;
       versions.set(key, version);
@@ -54,7 +54,7 @@ export async function startNotedWriter(cluster: Cluster): Promise<NotedWriter> {
   };
 }
 
-/** @returns the noted writes that a member does not have as they were */
+/** @returns the recorded writes that the member lacks or has with different contents */
 export async function missingWrites(rpc: Rpc, noted: readonly NotedWrite[]): Promise<NotedWrite[]> {
   const missing: NotedWrite[] = [];
   for (const write of noted) {

@@ -1,6 +1,6 @@
 /**
- * A process that imports this file connects to nothing but this machine. The default addresses of an SDK are those
- * of real services, so a test with a missing setting fails instead of asking them.
+ * A process that imports this file can connect only to loopback. SDKs default to the addresses of real services, so a
+ * test with a missing setting fails instead of contacting them.
  */
 import { Socket } from 'node:net';
 

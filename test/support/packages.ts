@@ -1,4 +1,4 @@
-/** What `npm run package` makes, built from a copy of the checkout, so that the checkout stays as it is. */
+/** Builds the output of `npm run package` from a copy of the checkout, which leaves the checkout untouched. */
 import { cpSync, readdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { run } from './processes.ts';
@@ -24,7 +24,7 @@ export interface Packages {
   /** The copy of the checkout. */
   readonly source: string;
   readonly folder: string;
-  /** The path of the one whose name ends like this. */
+  /** Returns the path of the package whose name has this suffix. */
   file(ending: string): string;
 }
 

@@ -1,4 +1,4 @@
-/** Models of the status page: invented clusters in typical states. */
+/** Status page models of fictional clusters in typical states. */
 import type { PageCluster, PageDay, PageModel } from '../../src/http/page/model.ts';
 
 const MINUTE = 60_000;
@@ -7,7 +7,7 @@ export const DAY = 24 * HOUR;
 export const NOW = Date.parse('2026-05-19T14:32:08Z');
 const GIB = 2 ** 30;
 
-/** As retention leaves them: every day of the last month, then one a week. */
+/** The days that retention keeps: every day of the last month, then one per week. */
 export function daysOf(part: (age: number) => Partial<PageDay> = () => ({})): PageDay[] {
   const today = Math.floor(NOW / DAY) * DAY;
   return Array.from({ length: 90 }, (_, index) => {
@@ -72,7 +72,7 @@ export function modelOf(clusters: readonly PageCluster[], part: Partial<PageMode
   return { version: '0.1.0', nowMs: NOW, findings: [], clusters, ...part };
 }
 
-/** One cluster is in danger, one has a warning, one is known only from the stores. */
+/** One cluster is at risk, one has a warning, and one is known only from the stores. */
 export function troubled(): PageModel {
   const prod = clusterOf('prod', {
     running: [{ verb: 'backup', sinceMs: NOW - 41_000, message: 'reading the snapshot of prod-a', share: 0.62 }],
@@ -90,9 +90,9 @@ export function troubled(): PageModel {
       findings: [
         {
           code: 'too-old',
-          measured: 'the newest complete backup is 19h old, allowed are 8h',
+          measured: 'the newest complete backup is 19h old, but at most 8h is allowed',
           evidence: ['the last 3 attempts failed: the leader sent no snapshot within 10m'],
-          remedy: 'Take the backup from a follower, and examine the disk of the leader',
+          remedy: 'Take the backup from a follower, and check the disk of the leader',
           steps: [
             {
               title: 'take a backup from a follower',
@@ -143,14 +143,14 @@ export function calm(): PageModel {
   ]);
 }
 
-/** As many as one daemon should serve. */
+/** As many clusters as one daemon should serve. */
 export function large(): PageModel {
   return modelOf(
     Array.from({ length: 20 }, (_, index) => {
       const name = `region-${index}-${['prod', 'staging', 'edge'][index % 3]}`;
       return clusterOf(
         name,
-        index === 7 ? { verdict: 'bad', findings: [{ code: 'no-quorum', measured: 'only 1 of 3 members answers' }] } : {},
+        index === 7 ? { verdict: 'bad', findings: [{ code: 'no-quorum', measured: 'only 1 of 3 members responds' }] } : {},
         (index + 1) * 13 * MINUTE,
       );
     }),

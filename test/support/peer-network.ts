@@ -3,17 +3,21 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { reset } from './reset.ts';
 
 /**
- * The wires between the members of a cluster. One address leads to each member, so who is calling is known only from the header that etcd's
- * rafthttp sends with each request (`X-Server-From`, server/etcdserver/api/rafthttp/util.go and stream.go).
+ * The network links between cluster members. Each member has one address, so the caller is known only from the header
+ * that etcd's rafthttp sends with each request (`X-Server-From`; see util.go and stream.go in
+ * server/etcdserver/api/rafthttp).
  */
 export interface PeerNetwork extends AsyncDisposable {
-  /** An address for other members that leads to this one. */
+  /** Returns a proxy address through which peers reach this member. */
   wire(name: string, target: string): Promise<string>;
-  /** From now on nobody reaches the member and it reaches nobody: connections are reset, new ones refused. */
+  /** Partitions the member in both directions: existing connections are reset and new ones are refused. */
   isolate(name: string, memberId: bigint): void;
-  /** From now on all that the member sends or receives arrives later. `Infinity`: when the network heals, as TCP does with lost packets. */
+  /**
+   * Delays everything that the member sends or receives. `Infinity` delivers it when the network heals, like TCP
+   * retransmission of lost packets.
+   */
   delay(name: string, memberId: bigint, ms: number): void;
-  /** Everybody reaches everybody again. */
+  /** Removes all partitions and delays. */
   heal(): void;
   close(): Promise<void>;
 }
@@ -29,9 +33,9 @@ const FROM = /^x-server-from: ([0-9a-f]+)\r$/im;
 export function peerNetwork(): PeerNetwork {
   const servers: Server[] = [];
   const wires = new Set<Wire>();
-  /** Names and ids of who is cut off. */
+  /** The names and IDs of the partitioned members. */
   const isolated = new Set<string>();
-  /** By name and by id. */
+  /** Keyed by both name and ID. */
   const delays = new Map<string, number>();
   let healed = Promise.withResolvers<void>();
 
@@ -41,7 +45,7 @@ export function peerNetwork(): PeerNetwork {
     return broken;
   }
 
-  /** Hands chunks on in their order. */
+  /** Forwards chunks in order. */
   function carrier(wire: Wire, target: Socket): (chunk: Buffer) => boolean {
     let last = Promise.resolve();
     let late = 0;
@@ -74,7 +78,8 @@ export function peerNetwork(): PeerNetwork {
       if (cut(wire)) return;
       const [toMember, toCaller] = [carrier(wire, member), carrier(wire, caller)];
       caller.on('data', (chunk: Buffer) => {
-        // A request begins a chunk: Go writes its head in one piece. Later ones on the same connection come from the same member.
+        // A request starts a chunk, because Go writes its headers in one piece. Later requests on the connection come
+        // from the same member.
         wire.from ??= FROM.exec(chunk.subarray(0, 4096).toString('latin1'))?.[1];
         if (!cut(wire) && !toMember(chunk)) {
           caller.pause();

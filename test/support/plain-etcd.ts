@@ -3,16 +3,16 @@ import { freePorts, run, startProcess, until, type Running } from './processes.t
 import { connect } from './rpc.ts';
 import { encode } from './wire.ts';
 
-/** An etcd without a name, a peer URL and a token of its own, as most people start their first one: each has the ids of every other. */
+/** An etcd with the default name, peer URL and token, as most users start their first one. All such instances have the same IDs. */
 export interface PlainEtcd {
   readonly endpoint: string;
   readonly etcdctl: (...args: readonly string[]) => Promise<string>;
-  /** Writes `k1` with `v1` and so on, each in a revision of its own. */
+  /** Writes `k1`=`v1` and so on, each in its own revision. */
   readonly fill: (keys: number) => Promise<void>;
   stop(): Promise<void>;
 }
 
-/** @param dataDir made when it is not there */
+/** @param dataDir created if it does not exist */
 export async function startPlainEtcd(minor: EtcdMinor, dataDir: string): Promise<PlainEtcd> {
   const [client, peer] = await freePorts(2);
   const endpoint = `http://127.0.0.1:${client}`;
@@ -27,13 +27,13 @@ export async function startPlainEtcd(minor: EtcdMinor, dataDir: string): Promise
     run(program('etcdctl', minor), [`--endpoints=${endpoint}`, ...args], { env });
   await until(
     async () => {
-      if (running.result() !== undefined) throw new Error(`etcd ended: ${running.output()}`);
+      if (running.result() !== undefined) throw new Error(`etcd exited: ${running.output()}`);
       return fetch(`${endpoint}/health`).then(
         ({ ok }) => ok,
         () => false,
       );
     },
-    () => `etcd does not answer: ${running.output()}`,
+    () => `etcd does not respond: ${running.output()}`,
   );
   const fill = async (keys: number): Promise<void> => {
     const rpc = connect(endpoint);

@@ -1,7 +1,4 @@
-/**
- * What no plan may do, written independently of the planner. Each law checks one action against the
- * state of the cluster.
- */
+/** Invariants that every plan must satisfy, written independently of the planner. Each checks one action against the cluster state. */
 import type { Action, ClusterState, MemberState, Policy, RoundRequest } from '../../src/maintenance/planner/types.ts';
 
 export interface Case {
@@ -13,7 +10,7 @@ export interface Case {
 
 type Law = (scene: Case) => boolean;
 
-/** The names of the laws that this action breaks. */
+/** Returns the names of the invariants that this action violates. */
 export function brokenLaws(scene: Case): string[] {
   const { kind } = scene.action;
   const laws: Record<string, Law> = { ...ALWAYS, ...(kind === 'defrag' || kind === 'move-leader' ? FREEZING : {}), ...BY_KIND[kind] };
@@ -24,7 +21,7 @@ function votersOf({ members }: ClusterState): MemberState[] {
   return members.filter(({ voter }) => voter);
 }
 
-/** NOSPACE is armed for a member of the cluster. */
+/** Whether NOSPACE is active for a member of the cluster. */
 function isArmed({ alarms, members }: ClusterState): boolean {
   return alarms.some(({ type, memberId }) => type === 'NOSPACE' && (memberId === '0' || members.some(({ id }) => id === memberId)));
 }
@@ -38,7 +35,7 @@ function isDegraded(scene: Case): boolean {
   return isCure(scene) && ((request.kind === 'defrag' && request.degraded && request.yes) || mayDoWithout(scene));
 }
 
-/** The daemon cures NOSPACE without a single voter whose process does not run, after a backup of all writes. */
+/** The daemon may recover from NOSPACE while exactly one voter's process is stopped, if a backup has all writes. */
 function mayDoWithout({ state, request }: Case): boolean {
   const [missing, another] = votersOf(state).filter(({ reachable }) => !reachable);
   if (request.kind !== 'routine' || missing?.stopped !== true || missing.neverStarted || another !== undefined) return false;
@@ -87,17 +84,17 @@ function lacksFixOf20271(version: string): boolean {
 }
 
 const ALWAYS: Record<string, Law> = {
-  'nothing with CORRUPT armed': ({ state }) => !state.alarms.some(({ type }) => type === 'CORRUPT'),
-  'nothing with members that disagree': ({ state }) => state.disagreement === undefined,
-  'nothing while the lock is elsewhere': ({ state }) => state.lock.state !== 'elsewhere',
-  'nothing while a member is being defragmented': ({ state }) => !state.members.some(({ gauges }) => gauges?.defragInflight === true),
-  'no freeze and no disarming while a member may be frozen': ({ state, action }) =>
+  'no action while CORRUPT is active': ({ state }) => !state.alarms.some(({ type }) => type === 'CORRUPT'),
+  'no action while members disagree': ({ state }) => state.disagreement === undefined,
+  'no action while another process holds the lock': ({ state }) => state.lock.state !== 'elsewhere',
+  'no action while a member is being defragmented': ({ state }) => !state.members.some(({ gauges }) => gauges?.defragInflight === true),
+  'no pause and no disarming while a member may be blocked': ({ state, action }) =>
     action.kind === 'compact' ||
     action.kind === 'await-compaction' ||
     action.kind === 'await-snapshot' ||
     (action.kind === 'disarm' && action.orphans) ||
     !votersOf(state).some(({ reachable, silent, gauges }) => !reachable && silent && gauges?.defragInflight !== false),
-  'nothing without a leader that all voters name': ({ state }) => {
+  'no action unless all voters report the same leader': ({ state }) => {
     const up = votersOf(state).filter(({ reachable }) => reachable);
     const named = new Set(up.map(({ leader, raftTerm }) => `${leader} ${raftTerm}`));
     return named.size === 1 && votersOf(state).some(({ id }) => id === up[0]!.leader);
@@ -106,16 +103,16 @@ const ALWAYS: Record<string, Law> = {
 
 const FREEZING: Record<string, Law> = {
   'never a learner': (scene) => targetOf(scene).voter,
-  'never while another program reads a snapshot; in the cure only on another member': (scene) =>
+  'never while another client reads a snapshot; in NOSPACE recovery, only on a different member': (scene) =>
     (isCure(scene) ? [targetOf(scene)] : scene.state.members).every((member) => !isStreaming(member)),
-  'never while another program asks for a hash': ({ state }) => !state.members.some(({ gauges }) => (gauges?.hashCalls ?? 0) > 0),
+  'never while another client requests a hash': ({ state }) => !state.members.some(({ gauges }) => (gauges?.hashCalls ?? 0) > 0),
   'without lock and election only if the metrics show no stream': (scene) => {
     const { state } = scene;
     if (!isArmed(state) || state.lock.state !== 'without' || state.lock.elected || isConfirmed(scene)) return true;
     return state.members.every(({ reachable, gauges }) => !reachable || gauges?.snapshotStreams === 0);
   },
-  'never while a database is sent': ({ state }) => !state.members.some(({ gauges }) => gauges?.raftSnapshotInflight === true),
-  'never while a learner catches up, except one without data, and a silent one in the cure': (scene) =>
+  'never while a raft snapshot is being sent': ({ state }) => !state.members.some(({ gauges }) => gauges?.raftSnapshotInflight === true),
+  'never while a learner catches up, unless it has no data or is unreachable during NOSPACE recovery': (scene) =>
     scene.state.members.every(
       (member) =>
         member.voter || member.neverStarted || (!member.reachable && isCure(scene)) || isWell(scene.state, { ...member, readMs: 0 }),
@@ -123,7 +120,7 @@ const FREEZING: Record<string, Law> = {
   'never while a member compacts': ({ state }) => !state.members.some(({ compacting }) => compacting),
   'every voter is healthy, except those that are down if that is confirmed': (scene) =>
     votersOf(scene.state).every((member) => isWell(scene.state, member) || (!member.reachable && isDegraded(scene))),
-  'a majority is left, except with one or two voters and in degraded mode': (scene) => {
+  'a majority remains, except with one or two voters and in degraded mode': (scene) => {
     const voters = votersOf(scene.state);
     if (voters.length <= 2)
       return scene.policy.allowSingleMember || isConfirmed(scene) || (isCure(scene) && !scene.policy.binding.allowSingleMember);
@@ -134,7 +131,7 @@ const FREEZING: Record<string, Law> = {
     const release = number(targetOf(scene).version);
     return scene.policy.allowHazardousVersions || (release >= 3_004_004 && !(release >= 3_005_000 && release < 3_005_006));
   },
-  'with #20271 only if that is known to be safe; in the cure if every voter is up to date': (scene) => {
+  'with #20271 only if that is known to be safe; in NOSPACE recovery, if every voter is up to date': (scene) => {
     const { state, policy } = scene;
     if (isCure(scene) || state.members.length === 1) return true;
     return votersOf(state)
@@ -145,12 +142,12 @@ const FREEZING: Record<string, Law> = {
         return isKnown || policy.allowHazardousVersions;
       });
   },
-  'never longer than maxFreeze outside of a window': (scene) => {
+  'never longer than maxFreeze outside a window': (scene) => {
     const { state, policy } = scene;
     const { dbSizeInUse, rate } = targetOf(scene);
     const isShort = Math.ceil((dbSizeInUse / rate.bytesPerSecond) * 1000) <= policy.maxFreezeMs;
     const { dbSize, quota } = targetOf(scene);
-    // Its next write would arm NOSPACE.
+    // The member's next write would raise NOSPACE.
     const isFull = quota.bytes !== undefined && dbSize >= quota.bytes;
     return isShort || (state.window.configured && state.window.open) || isConfirmed(scene) || isCure(scene) || isFull;
   },
@@ -164,7 +161,7 @@ const FREEZING: Record<string, Law> = {
   },
   'never twice in a round': (scene) =>
     (scene.state.past.defrags[targetOf(scene).id]?.atMs ?? 0) < Math.min(scene.request.since, scene.state.nowMs),
-  'never by the daemon during the pause after a failure': ({ state, request }) => {
+  'never by the daemon during the backoff after a failure': ({ state, request }) => {
     const failure = state.past.failure;
     const leastMs = isArmed(state) ? 60_000 : 5 * 60_000;
     return request.kind !== 'routine' || failure === undefined || Math.abs(state.nowMs - failure.atMs) >= leastMs;
@@ -186,14 +183,14 @@ const BY_KIND: Record<Action['kind'], Record<string, Law>> = {
     },
   },
   compact: {
-    'never back, and to the newest revision only in the cure': (scene) => {
+    'never backwards, and to the newest revision only in NOSPACE recovery': (scene) => {
       const { state, action } = scene;
       if (action.kind !== 'compact') return false;
       const revision = BigInt(action.revision);
       if (revision <= (state.compactRevision ?? 0n)) return false;
       return action.newest === true ? isCure(scene) && revision === state.revision : revision < state.revision;
     },
-    'to the newest revision only if necessary, if all members have it, and if no person has set emergencyKeep': (scene) => {
+    'to the newest revision only if necessary, if all members have it, and if emergencyKeep is not configured': (scene) => {
       const { state, policy, action } = scene;
       if (action.kind !== 'compact' || action.newest !== true) return true;
       const isTooFull = votersOf(state).some(
@@ -203,13 +200,13 @@ const BY_KIND: Record<Action['kind'], Record<string, Law>> = {
       const revisions = new Set(state.members.filter(({ reachable }) => reachable).map(({ revision }) => revision));
       return isTooFull && revisions.size === 1 && !policy.binding.emergencyKeep && !state.members.some(({ compacting }) => compacting);
     },
-    'in the cure, after two minutes at most for the reader of a snapshot': (scene) => {
+    'in NOSPACE recovery, only after waiting up to two minutes for a snapshot reader': (scene) => {
       const { state, request } = scene;
       return (
         !isCure(scene) || state.nowMs >= request.since + 2 * 60_000 || state.nowMs < request.since || !votersOf(state).some(isStreaming)
       );
     },
-    'the wanted history stays': (scene) => {
+    'the requested history is kept': (scene) => {
       const { state, policy, request, action } = scene;
       if (action.kind !== 'compact') return false;
       if (action.newest === true) return true;
@@ -227,14 +224,14 @@ const BY_KIND: Record<Action['kind'], Record<string, Law>> = {
             !state.marks.some((mark) => mark.timeMs > state.nowMs - keep.ms && mark.revision < revision),
       );
     },
-    'on Kubernetes only in the cure, or on request': (scene) =>
+    'on Kubernetes only in NOSPACE recovery or on request': (scene) =>
       scene.state.kubernetes === false ||
       isCure(scene) ||
       scene.policy.compaction === 'on' ||
       (scene.request.kind === 'compact' && scene.request.yes),
   },
   'await-snapshot': {
-    'a client reads one, and the round is not two minutes old': (scene) => {
+    'a client is reading a snapshot, and the round is less than two minutes old': (scene) => {
       const { state, request, action } = scene;
       if (action.kind !== 'await-snapshot' || !isCure(scene) || action.members.length === 0) return false;
       const isBrief = action.atMostMs > 0 && state.nowMs + action.atMostMs <= request.since + 2 * 60_000;
@@ -242,13 +239,13 @@ const BY_KIND: Record<Action['kind'], Record<string, Law>> = {
     },
   },
   'await-compaction': {
-    'a member compacts': ({ state, action }) =>
+    'a member is compacting': ({ state, action }) =>
       action.kind === 'await-compaction' &&
       action.members.length > 0 &&
       action.members.every((id) => state.members.some((member) => member.id === id && member.compacting)),
   },
   disarm: {
-    'NOSPACE of a member, and never of id 0': ({ state, action }) =>
+    'only the NOSPACE alarm of a member, and never that of ID 0': ({ state, action }) =>
       action.kind === 'disarm' &&
       action.members.length > 0 &&
       action.members.every((id) => id !== '0' && state.alarms.some(({ type, memberId }) => type === 'NOSPACE' && memberId === id)),

@@ -1,6 +1,4 @@
-/**
- * Random clusters for the planner of maintenance, with the effects of actions and of other events.
- */
+/** Random clusters for the maintenance planner, with the effects of actions and external events. */
 import fc from 'fast-check';
 import type { Action, ClusterState, MemberState, Policy, RoundRequest } from '../../src/maintenance/planner/types.ts';
 import { clusterOf, HOUR_MS, MIB, MINUTE_MS, POLICY } from './planner.ts';
@@ -10,7 +8,7 @@ function mostly<T>(usual: T, ...others: T[]): fc.Arbitrary<T> {
   return fc.oneof({ weight: 12, arbitrary: fc.constant(usual) }, { weight: 1, arbitrary: fc.constantFrom(usual, ...others) });
 }
 
-/** A time near now, often within an hour. Some are in the future, as after a wrong clock. */
+/** A time near now, often within an hour. Some are in the future, as after clock skew. */
 const times = fc.oneof(
   { weight: 3, arbitrary: fc.constant(undefined) },
   { weight: 2, arbitrary: fc.integer({ min: -10 * HOUR_MS, max: 0 }).map((ms) => NOW_MS + ms) },
@@ -71,7 +69,7 @@ const members = fc
   .map(({ sizes: own, behind, leads, absence, ...rest }): Partial<MemberState> & { leads: string } => ({
     ...rest,
     ...own,
-    // Metrics have their own address. They may answer while the member answers nothing else.
+    // Metrics have their own address, which may respond even when the member does not.
     ...(rest.reachable
       ? { neverStarted: false }
       : { ...(rest.neverStarted ? {} : absence), readMs: undefined, version: '', dbSize: 0, dbSizeInUse: 0 }),
@@ -145,7 +143,7 @@ export const states: fc.Arbitrary<ClusterState> = fc
         failure:
           given.failure === undefined || given.failedMs === undefined
             ? undefined
-            : { atMs: given.failedMs, count: given.failure, rule: 'timeout', reason: 'no answer' },
+            : { atMs: given.failedMs, count: given.failure, rule: 'timeout', reason: 'no response' },
       },
     };
   });
@@ -240,7 +238,7 @@ function withMembers(state: ClusterState, change: (member: MemberState) => Parti
   return { ...state, members: state.members.map((member) => ({ ...member, ...change(member) })) };
 }
 
-/** The state after a successful action. */
+/** Returns the state after a successful action. */
 export function carriedOut(action: Action, state: ClusterState): ClusterState {
   const atMs = state.nowMs + 10;
   const later = { ...state, nowMs: atMs + 10 };

@@ -1,4 +1,4 @@
-/** Policies, requests and clusters for tests of the planner of maintenance. */
+/** Policies, requests and clusters for tests of the maintenance planner. */
 import type { ClusterState, MemberState, Plan, Policy, Refusal, Rule, RoundRequest } from '../../src/maintenance/planner/types.ts';
 import { clusterState, memberState, NOW_MS } from './plans.ts';
 
@@ -6,7 +6,7 @@ export const MIB = 1024 * 1024;
 export const MINUTE_MS = 60_000;
 export const HOUR_MS = 3_600_000;
 
-/** The defaults of the configuration. */
+/** The configuration defaults. */
 export const POLICY: Policy = {
   compaction: 'auto',
   keep: { ms: HOUR_MS },
@@ -35,12 +35,12 @@ export function compactRequest(keep: Policy['keep'], yes = true): RoundRequest {
   return { kind: 'compact', since: NOW_MS, keep, yes };
 }
 
-/** Little free space, and far from the quota. */
+/** A member with little free space that is far below its quota. */
 export const TIDY: Partial<MemberState> = { dbSize: 320 * MIB, dbSizeInUse: 300 * MIB };
 
 /**
- * Members `m1` (id `1a`), which leads, `m2` and so on. All are worth a defragmentation. `each`
- * changes a member by its number, from 1.
+ * Builds members `m1` (ID `1a`, the leader), `m2` and so on, all worth defragmenting. `each` overrides a member by its
+ * number, starting at 1.
  */
 export function clusterOf(
   count: number,
@@ -50,7 +50,7 @@ export function clusterOf(
   return clusterState(members, { lock: { state: 'held', detail: undefined, elected: true }, compactRevision: 4900n, ...changes });
 }
 
-/** NOSPACE is armed. Every member is above its quota, and half of the data is history. */
+/** NOSPACE is active. Every member is above its quota, and half of the data is history. */
 export function fullCluster(count: number, { each = () => ({}), ...changes }: Parameters<typeof clusterOf>[1] = {}): ClusterState {
   return clusterOf(count, {
     each: (number) => ({ dbSize: 2050 * MIB, dbSizeInUse: 1000 * MIB, ...each(number) }),
@@ -60,14 +60,12 @@ export function fullCluster(count: number, { each = () => ({}), ...changes }: Pa
   });
 }
 
-/**
- * The refusals, without the one that etcd compacts by itself, which every routine round has here.
- */
+/** Returns the refusals except `etcd-compacts`, which every routine round has in these tests. */
 export function reasonsOf({ refusals }: Pick<Plan, 'refusals'>): Refusal[] {
   return refusals.filter(({ rule }) => rule !== 'etcd-compacts');
 }
 
-/** The rules that refuse, each once, in their order. */
+/** Returns the distinct rules that refuse, in order. */
 export function rulesOf(made: Pick<Plan, 'refusals'>): Rule[] {
   return [...new Set(reasonsOf(made).map(({ rule }) => rule))];
 }

@@ -1,4 +1,4 @@
-/** Looks and plans of maintenance as plain objects, for tests of their output. */
+/** Maintenance observations and plans as plain objects, for tests of their output. */
 import type { Action, ClusterState, MemberState, Past, Plan } from '../../src/maintenance/planner/types.ts';
 import type { RoundResult, Sight } from '../../src/maintenance/types.ts';
 
@@ -6,7 +6,7 @@ const MIB = 1024 * 1024;
 export const NOW_MS = Date.parse('2026-11-22T12:00:00.000Z');
 export const EMPTY_PAST: Past = { compaction: undefined, defrags: {}, disarmedMs: undefined, failure: undefined };
 
-/** `m2` is member `2a`. The first one leads. */
+/** `m2` has the ID `2a`. The first member is the leader. */
 export function memberState(name: string, changes: Partial<MemberState> = {}): MemberState {
   return {
     id: `${name.slice(1)}a`,
@@ -84,7 +84,7 @@ export function planOf(actions: readonly Action[], changes: Partial<Plan> = {}):
     refusals: actions.length > 0 ? [] : [{ rule: 'not-needed', member: undefined, message: 'no threshold is crossed' }],
     complete: actions.length === 0,
     noSpace: false,
-    gates: [{ rule: 'corrupt-alarm', member: undefined, verdict: 'passed', message: 'CORRUPT is not armed' }],
+    gates: [{ rule: 'corrupt-alarm', member: undefined, verdict: 'passed', message: 'CORRUPT is not active' }],
     steps: actions.map((action) => ({ action, predictedMs: action.kind === 'defrag' ? action.predictedMs : undefined })),
     againMs: undefined,
     ...changes,

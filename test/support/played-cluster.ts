@@ -1,7 +1,4 @@
-/**
- * A cluster of plain objects for the steps of maintenance. Every call succeeds, unless a test
- * changes that.
- */
+/** A simulated cluster of plain objects for the maintenance steps. Every call succeeds unless a test overrides it. */
 import type { ProgressEvent } from '../../src/context.ts';
 import type { ClusterLock } from '../../src/etcd/cluster-lock.ts';
 import type { ClusterState, MemberState, Policy } from '../../src/maintenance/planner/types.ts';
@@ -13,7 +10,7 @@ import type { MemberStatus } from '../../src/etcd/types.ts';
 import { silentLogger } from '../../src/telemetry/logger.ts';
 import { clusterOf, MIB, POLICY, ROUTINE } from './planner.ts';
 
-/** No pauses between looks, and long limits for busy machines. Tests of a limit set their own. */
+/** No delay between probes, and long timeouts for busy hosts. Tests of a timeout set their own. */
 const SWIFT: Pace = {
   pollMs: 1,
   tellMs: 2,
@@ -30,16 +27,16 @@ export interface Played {
   /** The calls to members, in order: `defrag 2a`, `move 1a>2a`, `compact 7`, `disarm 1a`, `put`. */
   readonly calls: string[];
   readonly notes: Change[];
-  /** Errors in the log, and below the progress events. */
+  /** The logged errors. */
   readonly errors: string[];
   readonly progress: ProgressEvent[];
-  /** Changes this member. */
+  /** Updates the state of one member. */
   change(id: string, changes: Partial<MemberState>): void;
   lead(id: string): void;
-  /** Before each look. */
+  /** Called before each probe. */
   onLook: (() => void) | undefined;
   onStatus: ((id: string) => void) | undefined;
-  /** Replaces the successful call, which `well` does. */
+  /** Replaces the call. Calling `well` performs the default, successful behavior. */
   onDefrag: ((id: string, well: () => void, signal: AbortSignal | undefined) => Promise<void>) | undefined;
   onMove: ((to: string, well: () => void) => Promise<void>) | undefined;
   onCompact: ((revision: bigint, well: () => void) => Promise<'compacted' | 'already'>) | undefined;
@@ -53,7 +50,7 @@ export interface Played {
   ): RoundOptions;
 }
 
-/** Voters with hardly any data in their files. `m1` leads. */
+/** Simulates voters with almost no data in their databases. `m1` is the leader. */
 export function playedCluster(members = 3, changes: Parameters<typeof clusterOf>[1] = {}): Played {
   const each = (): Partial<MemberState> => ({ dbSize: 20 * MIB, dbSizeInUse: 100_000 });
   let past = NO_PAST;

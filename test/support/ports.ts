@@ -3,13 +3,14 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 
-/** Below the range from which Linux takes the ports of outgoing connections (32768-60999), so that a stopped member's port stays free. */
+/** These ports are below the Linux ephemeral range (32768-60999), so a stopped member's port stays free. */
 const PORTS = { from: 12_000, to: 32_000 };
 
 /**
- * Loopback ports that nobody listens on, given to nobody else before this process ends: a member that was killed comes back on its own, and two members that
- * start at the same moment, of this process or of another one's tests, never get the same. They did, when ports were only looked at: a member whose metrics
- * port was another's client port joined, seemed healthy since the other answered there, and died.
+ * Returns free loopback ports and reserves them until this process exits. A killed member can therefore restart on its
+ * own ports, and members that start concurrently, in any test process, never share one. Checking without reserving is
+ * not enough: a member whose metrics port is another member's client port joins, looks healthy because the other member
+ * responds, and dies.
  */
 export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = [];
@@ -20,7 +21,10 @@ export async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
-/** The UDP port of the same number is the mark: nobody here uses UDP, a bind is exclusive on the whole machine, and it ends with the process. */
+/**
+ * Reserves a port by binding the UDP port with the same number. Nothing here uses UDP, the bind is exclusive across the
+ * host, and it is released when the process exits.
+ */
 async function reserve(port: number): Promise<boolean> {
   const mark = createSocket('udp4');
   const bound = once(mark, 'listening');

@@ -1,26 +1,27 @@
 /**
- * What a disk may hold after the power went, worked out from the system calls of a real run.
+ * Computes what a disk may hold after a power loss, from the system calls of a real run.
  *
- * The run is traced with strace; its calls are replayed on a model of the folder that knows, beside what every process sees, what has certainly
- * reached the disk. POSIX promises very little, and this takes it at its word: bytes are on the disk after fsync or fdatasync of their file, a name
- * (new, moved or removed) after fsync of its folder, and before that each of them may be there or not, in any combination and whatever the order of
- * the calls was. File systems promise more (ext4's journal keeps the order of names), but not all do, and not with every mount option.
- * After T. S. Pillai et al., "All File Systems Are Not Created Equal", OSDI 2014.
+ * The run is traced with strace. Its calls are replayed on a model of the directory that tracks both what processes see
+ * and what is durable. The model assumes only what POSIX guarantees: data is durable after fsync or fdatasync of its
+ * file, and a directory entry (created, renamed or removed) after fsync of its directory. Until then each may or may
+ * not be on disk, in any combination and regardless of call order. Some file systems guarantee more (the ext4 journal
+ * orders directory changes), but not all do, and not with every mount option. Based on T. S. Pillai et al., "All File
+ * Systems Are Not Created Equal", OSDI 2014.
  */
 import { mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { program } from '../../tools/programs.ts';
 import { run } from './processes.ts';
 
-/** One traced system call, with its beginning: what another thread did meanwhile is not covered by an fsync. */
+/** The start or end of a traced system call. The start matters because an fsync does not cover what other threads do while it runs. */
 export interface Call {
   readonly name: string;
-  /** Numbers and flags as strace writes them, without the strings. */
+  /** Numbers and flags as strace prints them, without the strings. */
   readonly numbers: readonly string[];
   readonly strings: readonly Buffer[];
   readonly result: number;
   readonly phase: 'begin' | 'end';
-  /** The same for begin and end of one call. */
+  /** The start and end of one call share this ID. */
   readonly id: number;
 }
 
@@ -28,10 +29,13 @@ const TRACED = [
   'open,openat,openat2,creat,close,dup,dup2,dup3,write,writev,pwrite64,pwritev,pwritev2,truncate,ftruncate,fallocate,copy_file_range,sendfile,splice',
   'fsync,fdatasync,sync,syncfs,rename,renameat,renameat2,link,linkat,symlink,symlinkat,unlink,unlinkat,mkdir,mkdirat,rmdir',
 ].join(',');
-/** The longest single write of the runs traced here is a frame of 1 MiB, and its neighbours. */
+/** The largest single write in the traced runs is a 1 MiB frame plus adjacent data. */
 const LONGEST_WRITE = 8 << 20;
 
-/** Runs a command, which must be one process, to its end under strace. @throws Error when it fails, or cannot be traced */
+/**
+ * Runs a single-process command to completion under strace.
+ * @throws Error if the command fails or cannot be traced
+ */
 export async function traceCalls(
   command: readonly string[],
   env: NodeJS.ProcessEnv,
@@ -51,14 +55,14 @@ export async function traceCalls(
     '-o',
     traceFile,
   ];
-  // libuv can hand file operations to io_uring, which no tracer sees.
+  // libuv can pass file operations to io_uring, which strace cannot see.
   const stdout = await run(program('strace'), [...flags, ...command], { env: { ...env, UV_USE_IO_URING: '0' } });
   const calls = parseTrace(readFileSync(traceFile, 'latin1'));
   rmSync(traceFile);
   return { calls, stdout };
 }
 
-/** Reads the output of `strace -f -xx`. */
+/** Parses the output of `strace -f -xx`. */
 function parseTrace(text: string): Call[] {
   const calls: Call[] = [];
   const unfinished = new Map<string, { text: string; id: number }>();
@@ -85,9 +89,10 @@ function parseTrace(text: string): Call[] {
 function parseCall(text: string, phase: Call['phase'], id: number): Call {
   const [name, rest] = split(text, '(');
   const end = rest.lastIndexOf(') ');
-  // With -xx a string holds nothing but \x.. , so a quote always ends it.
+  // With -xx, a string contains only \x.. escapes, so a quote always ends it.
   const pieces = rest.slice(0, end).split('"');
-  if (pieces.some((piece, index) => index % 2 === 0 && piece.startsWith('...'))) throw new Error(`strace cut a string of ${name} short`);
+  if (pieces.some((piece, index) => index % 2 === 0 && piece.startsWith('...')))
+    throw new Error(`strace truncated a string argument of ${name}`);
   const strings = pieces.filter((_, index) => index % 2 === 1).map((piece) => Buffer.from(piece.replaceAll('\\x', ''), 'hex'));
   const numbers = pieces.filter((_, index) => index % 2 === 0).flatMap((piece) => piece.split(',').map((word) => word.trim()));
   return {
@@ -110,7 +115,7 @@ interface FileNode {
   readonly number: number;
   now: Buffer;
   durable: Buffer;
-  /** Counts changes, so that states can be compared without their bytes. */
+  /** Counts changes, so that states can be compared without comparing their contents. */
   version: number;
   durableVersion: number;
 }
@@ -119,7 +124,7 @@ interface FolderNode {
   readonly kind: 'folder';
   readonly now: Map<string, Node>;
   readonly durable: Map<string, Node>;
-  /** Since the folder was last synced, in the order of the calls. */
+  /** The changes since the directory was last synced, in call order. */
   pending: Change[];
 }
 
@@ -127,41 +132,41 @@ type Node = FileNode | FolderNode;
 
 interface Change {
   readonly name: string;
-  /** Undefined = removed. */
+  /** Undefined if the entry was removed. */
   readonly node: Node | undefined;
-  /** A rename within one folder is one change: the old name goes as the new one comes. */
+  /** The old name in a rename within one directory, which is a single atomic change. */
   readonly leaves?: string | undefined;
 }
 
-/** What became of bytes that were not synced: gone; the length reached the disk and they did not; they reached it. */
+/** What happened to unsynced data: it was lost, only the file length reached the disk, or it was kept. */
 const DATA = ['lost', 'zeros', 'kept'] as const;
 
-/** One possible content of the folder: paths below it, null = a folder. */
+/** One possible state of the directory, keyed by relative path. null stands for a subdirectory. */
 export interface DiskState {
-  /** Equal for equal states of one replay. */
+  /** Equal states of one replay have equal keys. */
   readonly key: string;
   readonly description: string;
   readonly files: ReadonlyMap<string, Buffer | null>;
 }
 
-/** More changes than this are not tried in every combination, but none, all, each alone, and each missing. */
+/** With more changes than this, only these combinations are tried: none, all, each alone, and all but each. */
 const ALL_COMBINATIONS_OF = 7;
 
-/** A folder as processes see it and as the disk holds it. */
+/** Models a directory both as processes see it and as the disk holds it. */
 export class PoweredDisk {
   readonly #root: string;
   readonly #tree: FolderNode = newFolder();
   readonly #descriptors = new Map<number, { node: Node; offset: number }>();
   readonly #begun = new Map<number, { node: Node; bytes: Buffer | undefined; version: number; changes: readonly Change[] }>();
   #files = 0;
-  /** The process has written to its standard output. */
+  /** Whether the process has written to its standard output. */
   reported = false;
 
   readonly #deafTo: Node['kind'] | undefined;
 
   /**
-   * What lies in `root` now counts as being on the disk.
-   * @param deafTo syncs of these do nothing: the same run by a program that forgot them
+   * The current contents of `root` are considered durable.
+   * @param deafTo ignores syncs of this kind of node, to simulate code that omits them
    */
   constructor(root: string, deafTo?: Node['kind']) {
     this.#root = realpathSync(root);
@@ -182,7 +187,7 @@ export class PoweredDisk {
     return { kind: 'file', number: ++this.#files, now: bytes, durable: bytes, version: 0, durableVersion: 0 };
   }
 
-  /** @returns whether it may have changed what the disk holds */
+  /** @returns whether the call may have changed what the disk holds */
   apply(call: Call): boolean {
     if (call.name === 'fsync' || call.name === 'fdatasync') return this.#sync(call);
     if (call.phase === 'begin' || call.result < 0) return false;
@@ -220,13 +225,13 @@ export class PoweredDisk {
         const [from, to] = [first.toString(), second.toString()];
         const node = this.#find(from);
         if (dirname(from) === dirname(to)) return this.#change(to, node, basename(from));
-        // Between two folders nobody promises that both names change together.
+        // A rename between two directories is not guaranteed to be atomic on disk.
         const came = this.#change(to, node);
         return this.#change(from, undefined) || came;
       }
       default:
         if (this.#descriptors.has(descriptor) || strings.some((path) => this.#names(path.toString()) !== undefined))
-          throw new Error(`the replay does not know what ${name} does to a disk`);
+          throw new Error(`the replay does not model the system call ${name}`);
         return false;
     }
   }
@@ -248,7 +253,7 @@ export class PoweredDisk {
     const open = this.#descriptors.get(descriptor);
     if (open?.node.kind !== 'file') return descriptor === 1;
     const offset = name.startsWith('p') ? Number(numbers.at(-1)) : open.offset;
-    // A disk that fills up takes a part.
+    // A full disk may accept only part of the write.
     const bytes = Buffer.concat(strings).subarray(0, result);
     const { node } = open;
     const next = Buffer.alloc(Math.max(node.now.length, offset + bytes.length));
@@ -269,7 +274,7 @@ export class PoweredDisk {
     return true;
   }
 
-  /** Holds for what was there when it began, once it has ended. */
+  /** A sync covers the state at its start, and takes effect when it returns. */
   #sync({ phase, id, numbers, result }: Call): boolean {
     if (phase === 'begin') {
       const node = this.#descriptors.get(Number(numbers[0]))?.node;
@@ -310,12 +315,12 @@ export class PoweredDisk {
     return node;
   }
 
-  /** Undefined for what is not below the root. */
+  /** Returns undefined for a path outside the root. */
   #names(path: string): string[] | undefined {
     return path.startsWith(`${this.#root}/`) ? path.slice(this.#root.length + 1).split('/') : undefined;
   }
 
-  /** Everything that the disk might hold if the power went now. */
+  /** Yields every state that the disk might hold after a power loss now. */
   *afterPowerLoss(): Generator<DiskState> {
     const pending = [...pendingIn(this.#tree)];
     for (const chosen of choices(pending)) {
@@ -334,7 +339,7 @@ export class PoweredDisk {
   }
 }
 
-/** Writes a state into an empty folder. */
+/** Writes a state to an empty directory. */
 export function materialise(state: DiskState, folder: string): void {
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });
@@ -354,7 +359,7 @@ function put(entries: Map<string, Node>, { name, node, leaves }: Change): void {
   else entries.set(name, node);
 }
 
-/** Also of folders whose own name is not on the disk: it may get there alone. */
+/** Includes directories whose own entry is not durable, because that entry may reach the disk independently. */
 function* pendingIn(folder: FolderNode, seen = new Set<Node>()): Generator<Change> {
   if (seen.has(folder)) return;
   seen.add(folder);
@@ -399,7 +404,7 @@ function collect(folder: FolderNode, below: string, into: Collecting): void {
   }
 }
 
-/** The length is right, and where nothing was synced there are zeros. */
+/** Returns the file at its current length, with zeros in place of unsynced data. */
 function zeroed({ now, durable }: FileNode): Buffer {
   const bytes = Buffer.alloc(now.length);
   durable.copy(bytes);

@@ -6,31 +6,31 @@ import { guardProcess } from './watchdog.ts';
 
 export { freePorts } from './ports.ts';
 
-/** How much of a program's output is kept for messages of failed tests. */
+/** How much of a process's output is kept for test failure messages. */
 const KEPT_OUTPUT_BYTES = 256 * 1024;
 
-/** Benchmarks and the demo use these helpers too, and leave their programs as they are. */
+/** Benchmarks and the demo also use these helpers, and must run their processes untuned. */
 export const IN_TEST = process.env['VITEST'] !== undefined;
 
-/** Spares Helm, kubectl, promtool and the other programs in Go a quarter of their time. */
+/** Less garbage collection saves Helm, kubectl, promtool and other Go binaries a quarter of their time. */
 function withRareCollections(env: NodeJS.ProcessEnv = process.env): NodeJS.ProcessEnv {
   return IN_TEST ? { GOGC: '400', ...env } : env;
 }
 
 export interface Running {
   readonly pid: number;
-  /** Resolves when the process is gone. */
+  /** Resolves when the process has exited. */
   readonly exited: Promise<{ code: number | null; signal: NodeJS.Signals | null }>;
-  /** Undefined while it runs. */
+  /** Returns undefined while the process runs. */
   result(): { code: number | null; signal: NodeJS.Signals | null } | undefined;
   /** The last 256 KiB of standard output and error, in the order of arrival. */
   output(): string;
   kill(signal: NodeJS.Signals): void;
-  /** SIGTERM, and SIGKILL after the grace period; resolves when it is gone. */
+  /** Sends SIGTERM, then SIGKILL after the grace period. Resolves when the process has exited. */
   stop(graceMs?: number): Promise<void>;
 }
 
-/** Starts a server of the tests; it dies with the test process. */
+/** Starts a test server, which is killed when the test process exits. */
 export function startProcess(command: string, args: readonly string[], options: SpawnOptions = {}): Running {
   const child = spawn(command, args, {
     ...options,
@@ -49,7 +49,7 @@ export function startProcess(command: string, args: readonly string[], options: 
     child.once('error', reject);
     child.once('exit', (code, signal) => resolve((result = { code, signal })));
   });
-  // Whoever waits gets the error; nobody waiting must not end the test process.
+  // Callers that await `exited` get the error. If none does, the rejection must not crash the test process.
   exited.catch(() => undefined);
   function kill(signal: NodeJS.Signals): void {
     if (result === undefined) child.kill(signal);
@@ -64,7 +64,10 @@ export function startProcess(command: string, args: readonly string[], options: 
   return { pid: child.pid ?? 0, exited, result: () => result, output: () => kept, kill, stop };
 }
 
-/** Runs a command to its end. @throws Error with its standard error when the exit code is not 0. */
+/**
+ * Runs a command to completion.
+ * @throws Error with the standard error if the exit code is not 0
+ */
 export async function run(
   command: string,
   args: readonly string[],
@@ -85,11 +88,14 @@ export async function run(
   child.stdin.end(options.input);
   const [code, signal] = (await once(child, 'close')) as [number | null, NodeJS.Signals | null];
   const stdout = Buffer.concat(out).toString();
-  if (code !== 0) throw new Error(`${command} ${args.join(' ')} ended with ${signal ?? code}: ${Buffer.concat(err).toString()}${stdout}`);
+  if (code !== 0) throw new Error(`${command} ${args.join(' ')} exited with ${signal ?? code}: ${Buffer.concat(err).toString()}${stdout}`);
   return stdout;
 }
 
-/** Returns when every thread stands still. On a busy machine, some run on for a while after the signal, and could still answer. */
+/**
+ * Pauses a process and returns when all its threads have stopped. On a busy host, threads can keep running after the
+ * signal and still respond.
+ */
 export function freeze(pid: number): void {
   process.kill(pid, 'SIGSTOP');
   const runs = (thread: string): boolean => {
@@ -97,17 +103,17 @@ export function freeze(pid: number): void {
       // proc_pid_stat(5): the state follows the name.
       return !/\) [TtZX] /.test(readFileSync(`/proc/${pid}/task/${thread}/stat`, 'utf8'));
     } catch {
-      // It has ended meanwhile.
+      // The thread has already exited.
       return false;
     }
   };
   for (let waitedMs = 0; readdirSync(`/proc/${pid}/task`).some(runs); waitedMs++) {
-    if (waitedMs > 30_000) throw new Error(`process ${pid} does not stop`);
+    if (waitedMs > 30_000) throw new Error(`process ${pid} did not stop`);
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1);
   }
 }
 
-/** The command line of each process of this machine that contains the text. */
+/** Returns the command lines on this host that contain the text. */
 export function processesWith(text: string): string[] {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
@@ -116,15 +122,16 @@ export function processesWith(text: string): string[] {
         const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').replaceAll('\0', ' ');
         return words.includes(text) ? [words] : [];
       } catch {
-        // It has ended meanwhile.
+        // The process has already exited.
         return [];
       }
     });
 }
 
 /**
- * Polls until the condition holds, and fails with the given words when it does not in time: by far more than it takes, since machines may be busy.
- * Without `everyMs`, a condition that asks a server is tried less often as time passes: the answers would slow down what it waits for.
+ * Polls until the condition holds, and fails with the given message on timeout. The default timeout is generous because
+ * the host may be busy. Without `everyMs`, an asynchronous condition is polled with backoff, so that its requests do
+ * not slow down what it waits for.
  */
 export async function until(
   condition: () => boolean | Promise<boolean>,

@@ -1,4 +1,4 @@
-/** The product as a user configures it: a file, loaded and checked as always, and a job's context around it. */
+/** Sets up the product as a user would: a configuration file that is loaded and validated normally, and a job context around it. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
@@ -21,9 +21,9 @@ export interface ProductOptions {
         readonly prefix?: string;
       }
     | undefined;
-  /** Leave out the local store `disk`. */
+  /** Omits the local store `disk`. */
   readonly noDisk?: boolean;
-  /** Further keys of the cluster, of the S3 store and of the top level, as in a file. */
+  /** Additional options for the cluster, the S3 store and the top level, as in a configuration file. */
   readonly clusterOptions?: Readonly<Record<string, unknown>>;
   readonly s3Options?: Readonly<Record<string, unknown>>;
   readonly options?: Readonly<Record<string, unknown>>;
@@ -32,14 +32,14 @@ export interface ProductOptions {
 export interface Product {
   readonly configPath: string;
   readonly config: Config;
-  /** Folder of the local store. */
+  /** The directory of the local store. */
   readonly disk: string;
   readonly progress: readonly ProgressEvent[];
   context(changes?: Partial<JobContext>): JobContext;
   backup(request?: Partial<BackupRequest>, changes?: Partial<JobContext>): Promise<BackupResult>;
 }
 
-/** A cluster named `main`, stores `disk` and `s3`, files 0600 in `folder`. */
+/** Configures a cluster `main` and the stores `disk` and `s3`. The files are written to `folder` with mode 0600. */
 export function product(options: ProductOptions): Product {
   const { folder, s3 } = options;
   mkdirSync(folder, { recursive: true });

@@ -1,4 +1,4 @@
-/** Seeded random numbers (xorshift32): the same seed gives the same keys and values on every machine. */
+/** Seeded random numbers (xorshift32). The same seed gives the same keys and values on every host. */
 export interface Random {
   /** 0 <= x < bound */
   below(bound: number): number;
@@ -6,8 +6,8 @@ export interface Random {
 }
 
 export function seeded(seed: number): Random {
-  // Zero would stay zero for ever; the multiplication keeps neighbouring seeds apart.
-  // In a variable, V8 would allocate each number above 2^31 anew.
+  // A zero state would stay zero forever. The multiplication keeps adjacent seeds apart. The state is in a typed array
+  // because V8 would allocate every number above 2^31 in a plain variable.
   const state = Uint32Array.of(Math.imul(seed + 1, 0x9e3779b1) || 1);
   function next(): number {
     let x = state[0]!;

@@ -1,4 +1,4 @@
-/** Restores from a plain snapshot, as somebody with a file and no store would do it. */
+/** Restores from a plain snapshot, like a user who has a file but no store. */
 import { tmpdir } from 'node:os';
 import { program, type EtcdMinor } from '../../tools/programs.ts';
 import type { Config } from '../../src/config/types.ts';
@@ -18,7 +18,7 @@ export interface Rebuilding {
   readonly minor: EtcdMinor;
   /** All members of the new cluster. */
   readonly sites: readonly Site[];
-  /** Those that are made by this call; all when not given. */
+  /** The members that this call builds; all by default. */
   readonly make?: readonly Site[];
   readonly builder?: Builder;
   readonly content?: Partial<Content>;
@@ -36,7 +36,7 @@ export async function rebuild({
 }: Rebuilding): Promise<BuildResult> {
   const { signal } = new AbortController();
   const context: RestoreContext = { logger: silentLogger, signal, progress: () => {}, now: () => new Date() };
-  // Nothing else of the configuration is looked at.
+  // No other part of the configuration is used.
   const config = { stateDir: tmpdir() } as Config;
   const content = { ...WHOLE, ...wish };
   const source = await sourceOfFile(file, undefined, { ...context, config });
@@ -64,7 +64,7 @@ export async function rebuild({
   }
 }
 
-/** HashKV of one member at a revision; 0n = its newest. */
+/** Returns one member's HashKV at a revision; 0n means its newest. */
 export async function hashAt(
   endpoint: string,
   revision: bigint,

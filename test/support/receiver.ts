@@ -1,4 +1,4 @@
-/** An HTTP server that remembers what it is told, and answers as it is bidden. */
+/** An HTTP server that records its requests and responds as the test specifies. */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 

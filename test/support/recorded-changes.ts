@@ -1,4 +1,4 @@
-/** Segments of recorded changes, written as a recorder does, but exactly when a test wants it. */
+/** Writes change log segments as the recorder does, but exactly when a test needs them. */
 import { zstdCompressSync } from 'node:zlib';
 import { Chain } from '../../src/changes/chain.ts';
 import { encodeHash, encodeHeader, encodeLease, encodeTime, SEGMENT_SCHEMA } from '../../src/changes/frames.ts';
@@ -15,7 +15,7 @@ export interface SegmentContent {
   readonly lineage: string;
   readonly first: bigint;
   readonly last: bigint;
-  /** Between header and end. */
+  /** The entries between the header and the end marker. */
   readonly entries: readonly Buffer[];
   readonly records: number;
   readonly signer?: Signer | undefined;
@@ -28,7 +28,10 @@ export interface WrittenSegment {
 
 const random = seededBytes(11);
 
-/** Options of a cluster whose daemon only records changes. An election would wait until the lease of a killed daemon has ended. */
+/**
+ * Options for a cluster whose daemon only records the change log. Leader election is off, because it would wait for a
+ * killed daemon's lease to expire.
+ */
 export function recordsOnly(folder: string) {
   const [off, never] = [{ schedule: 'off' }, { enabled: false }];
   return {
@@ -53,7 +56,7 @@ export function writeSegment({ cluster = 'default', lineage, first, last, entrie
   return { key: segmentKey(cluster, { lineage, first, last, encrypted: false }, random), body: zstdCompressSync(plain) };
 }
 
-/** Reads the changes after `from` from the history of a member, as if the newest had just come. */
+/** Reads the changes after `from` from a member's history, as if the newest had just arrived. */
 export async function recordChanges(
   access: ClusterAccess,
   {
@@ -79,7 +82,7 @@ export async function recordChanges(
     askEveryMs: 10_000,
     onAnswer(answer) {
       const taken = chain.take(answer);
-      if (taken.broken !== undefined) throw new Error(`the changes broke: ${taken.broken.reason}`);
+      if (taken.broken !== undefined) throw new Error(`the chain of changes is broken: ${taken.broken.reason}`);
       entries.push(...taken.entries);
       records += taken.records;
       return taken.last >= revision ? 'stop' : undefined;

@@ -1,7 +1,7 @@
 import type { Output } from '../../src/cli/output/terminal.ts';
 
 export interface RecordedOutput extends Output {
-  /** Each result, as it was printed. */
+  /** Each result as it was printed. */
   readonly printed: string[];
   /** Each line of stderr. */
   readonly said: string[];
@@ -9,7 +9,7 @@ export interface RecordedOutput extends Output {
   readonly drawn: string[];
 }
 
-/** An output that remembers everything; by default that of a pipe. */
+/** An output that records everything. By default it behaves like a pipe. */
 export function recordedOutput(facts: Partial<Pick<Output, 'width' | 'errWidth' | 'live'>> = {}): RecordedOutput {
   const printed: string[] = [];
   const said: string[] = [];

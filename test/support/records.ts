@@ -2,7 +2,7 @@ import type { Random } from './random.ts';
 import { encodeKeyValue } from '../../src/mvcc/key-value.ts';
 import { encodeRevision } from '../../src/mvcc/revision.ts';
 
-/** One change as a test wants it in a database. */
+/** One change that a test puts in a database. */
 export interface Change {
   readonly key: Buffer;
   readonly main: bigint;
@@ -21,7 +21,7 @@ export interface HistoryOptions {
   readonly valueBytes?: number;
 }
 
-/** A history as etcd makes one: transactions with several changes, deletes and new creations, leases, values without bytes. */
+/** Generates a history as etcd would: transactions with several changes, deletes, re-created keys, leases and empty values. */
 export function randomHistory(random: Random, { keys, transactions, valueBytes = 40 }: HistoryOptions): Change[] {
   const alive = new Map<string, { readonly createRevision: bigint; readonly version: bigint }>();
   const changes: Change[] = [];
@@ -30,7 +30,7 @@ export function randomHistory(random: Random, { keys, transactions, valueBytes =
     for (let i = random.below(4); i >= 0; i -= 1) {
       const key = keys[random.below(keys.length)]!;
       const name = key.toString('latin1');
-      if (touched.has(name)) continue; // etcd refuses a key twice in one transaction
+      if (touched.has(name)) continue; // etcd rejects duplicate keys in one transaction
       touched.add(name);
       const before = alive.get(name);
       const sub = BigInt(touched.size - 1);
@@ -48,7 +48,7 @@ export function randomHistory(random: Random, { keys, transactions, valueBytes =
   return changes;
 }
 
-/** Entries of bucket `key`. */
+/** Returns the entries of bucket `key`. */
 export function recordsOf(changes: readonly Change[]): (readonly [Buffer, Buffer])[] {
   return changes.map((change) => [
     encodeRevision(change),

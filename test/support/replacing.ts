@@ -1,4 +1,4 @@
-/** A member that is run by something on this machine, ways to break it, and what a replacement has to come to. */
+/** Helpers for member replacement tests: a locally managed member, ways to break it, and the expected result. */
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect } from 'vitest';
@@ -14,7 +14,7 @@ import { run, until } from './processes.ts';
 import type { Product } from './product.ts';
 import { lookAtCluster } from '../../src/etcd/look.ts';
 
-/** As the cluster's own start has them, for a member that is started again with another initial cluster. */
+/** Returns the flags of the original cluster start, for a member that restarts with a different initial cluster. */
 export function joinFlags(
   cluster: Cluster,
   environment: Readonly<Record<string, string | undefined>>,
@@ -31,7 +31,7 @@ export function joinFlags(
 
 export const initialClusterOf = (cluster: Cluster): string => cluster.members.map(({ name, peer }) => `${name}=${peer}`).join(',');
 
-/** The settings in an answer for the operator, as he would paste them. */
+/** Extracts the settings from output for the operator, as the operator would paste them. */
 export function environmentIn(text: string): Record<string, string> {
   return Object.fromEntries([...text.matchAll(/^\s*(ETCD_\w+)="(.*)"$/gm)].map(([, name, value]) => [name!, value!]));
 }
@@ -40,7 +40,7 @@ export interface FakeKubelet extends AsyncDisposable {
   readonly manifest: string;
 }
 
-/** Runs the etcd of a manifest for as long as that lies in the folder, with the flags that it has, as the kubelet does. */
+/** Like the kubelet, runs etcd with the flags in a static pod manifest for as long as the manifest is in the directory. */
 export function fakeKubelet(folder: string, member: Member, manifest: string): FakeKubelet {
   const manifests = join(folder, 'manifests');
   const path = join(manifests, 'etcd.yaml');
@@ -69,7 +69,7 @@ export function fakeKubelet(folder: string, member: Member, manifest: string): F
   };
 }
 
-/** What may happen to a member; each leaves it as an operator would find it. */
+/** Ways to break a member. Each leaves the member as an operator would find it. */
 export const BREAKS: Readonly<Record<string, (member: Member, cluster: Cluster, folder: string) => Promise<void>>> = {
   'its disk is gone': async (member) => {
     await member.kill('SIGKILL');
@@ -131,7 +131,7 @@ export const BREAKS: Readonly<Record<string, (member: Member, cluster: Cluster, 
     ]);
     rmSync(file);
     await member.restart({ flags: joinFlags(cluster, { ETCD_INITIAL_CLUSTER: initialClusterOf(cluster) }), wait: false });
-    // The others hear of it, and refuse.
+    // The peers receive its requests and reject them.
     await until(
       () => /cluster ID mismatch/i.test(member.output()),
       () => member.output().slice(-2_000),
@@ -140,14 +140,15 @@ export const BREAKS: Readonly<Record<string, (member: Member, cluster: Cluster, 
   'its data is not that of the others, and nothing says so': changeValue,
   'its data is not that of the others and CORRUPT is armed': async (member, cluster) => {
     await changeValue(member, cluster);
-    // Whoever finds it may be the wrong one to name.
+    // The member that detects corruption may not be the one that the alarm should name.
     await cluster.raiseAlarm('CORRUPT', member);
   },
 };
 
 /**
- * The last byte of a record, behind those that tell whose log it is. etcd must not take the damage for a torn write, which it repairs by cutting the
- * log: so the length before the record stays, and the record lies within one sector (server/storage/wal/decoder.go).
+ * Returns the offset of the last byte of a record after the metadata records. etcd must not mistake the damage for a
+ * torn write, which it repairs by truncating the log. So the record's length field stays intact, and the record lies
+ * within one sector (server/storage/wal/decoder.go).
  */
 function insideRecord(wal: Buffer): number {
   for (let at = 0; ;) {
@@ -165,10 +166,10 @@ export async function putNeedle(cluster: Cluster, needle = NEEDLE): Promise<void
   await cluster.etcdctl(['put', `/${needle}`, needle]);
 }
 
-/** A byte of a value, as a disk that lies would change it: bbolt has no checksum there. */
+/** Changes one byte of a value, as silent disk corruption would. bbolt has no checksum for values. */
 export async function changeValue(member: Member, cluster: Cluster, needle = NEEDLE): Promise<void> {
   await putNeedle(cluster, needle);
-  // A linearizable read: the member has it now.
+  // A linearizable read ensures that the member has the value.
   await cluster.etcdctl(['get', 'x'], { endpoints: [member.direct] });
   await changeNeedle(member, needle);
 }
@@ -183,31 +184,31 @@ export async function changeNeedle(member: Member, needle = NEEDLE): Promise<voi
   await member.restart();
 }
 
-/** It tries, and ends. */
+/** Starts the member and waits for it to exit. */
 async function startBroken(member: Member): Promise<void> {
   await member.restart({ wait: false });
   await until(
     () => !member.running(),
-    () => `it runs all the same:\n${member.output().slice(-2_000)}`,
+    () => `the broken member is still running:\n${member.output().slice(-2_000)}`,
   );
 }
 
-/** Three voters, one history, and nobody of the old life among them. */
+/** Asserts that there are three healthy voters with the same history, and that the old member ID is gone. */
 export async function expectWhole(cluster: Cluster, gone: bigint): Promise<void> {
   const access = cluster.access();
   const { signal } = new AbortController();
   const sight = await lookAtCluster(access, { signal, reads: true });
   const seen = sight.members.map(
-    ({ name, learner, readMs }) => `${name} ${learner ? 'learner' : 'voter'} ${readMs === undefined ? 'silent' : 'answers'}`,
+    ({ name, learner, readMs }) => `${name} ${learner ? 'learner' : 'voter'} ${readMs === undefined ? 'unreachable' : 'responds'}`,
   );
-  expect(seen.toSorted()).toEqual(['m1', 'm2', 'm3'].map((name) => `${name} voter answers`));
+  expect(seen.toSorted()).toEqual(['m1', 'm2', 'm3'].map((name) => `${name} voter responds`));
   expect(sight.members.map(({ id }) => id)).not.toContain(gone);
   const hashes = await compareHashes(sight, { access, context: { signal, progress: () => {} } });
   expect(hashes.verdict, hashes.message).toBe('agree');
   expect(hashes.members).toHaveLength(3);
 }
 
-/** Where the data of a member's former lives is. */
+/** Returns the data directories that earlier replacements of the member set aside. */
 export function oldData(member: Member): string[] {
   const folder = dirname(member.dataDir);
   return readdirSync(folder)

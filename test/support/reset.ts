@@ -1,10 +1,9 @@
 import type { Socket } from 'node:net';
 
 /**
- * Ends a connection with a TCP reset and nothing else. `socket.resetAndDestroy()` ends the writing side first, so that the peer may see an
- * orderly end before the reset; destroying with this flag of Node's set does not.
- *
- * @param socket null: a request whose connection has ended has none
+ * Closes a connection with only a TCP reset. `socket.resetAndDestroy()` ends the writing side first, so the peer may
+ * see a clean close before the reset. Destroying the socket with this internal Node flag set avoids that.
+ * @param socket null for a request whose connection is already closed
  */
 export function reset(socket: Socket | null): void {
   if (socket === null || socket.destroyed) return;

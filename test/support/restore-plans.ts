@@ -1,4 +1,4 @@
-/** Inputs of a plan as a prepared restore has them: three members, one on this machine, and a backup of main in a folder. */
+/** Plan inputs as a prepared restore has them: three members, one of them on this host, and a backup of `main` in a directory. */
 import { deriveToken, newCluster, parseInitialCluster } from '../../src/restore/identity.ts';
 import type { PlanInput, PlanSource } from '../../src/restore/plan/types.ts';
 import type { Content } from '../../src/restore/types.ts';
@@ -36,7 +36,7 @@ export function plannedSource(changes: Partial<PlanSource> = {}): PlanSource {
   };
 }
 
-/** @param members as `--initial-cluster` takes them */
+/** @param members in the format of `--initial-cluster` */
 export function plannedInput(
   changes: Partial<PlanInput> = {},
   members = 'm1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380',

@@ -1,9 +1,9 @@
-/** What members of a restored cluster answer, for tests that ask none. */
+/** The responses of a restored cluster's members, for tests that query no real members. */
 import type { ListedMember, MemberStatus } from '../../src/etcd/types.ts';
 import type { RestoreRecord } from '../../src/format/types.ts';
 import type { Look, Seen } from '../../src/restore/check/look.ts';
 
-/** Every member as the record has it; the first one leads. */
+/** Every member matches the record. The first member is the leader. */
 export function soundLook(record: RestoreRecord): Look {
   return {
     seen: record.members.map((_, index) => soundMember(record, index)),

@@ -1,4 +1,4 @@
-/** Members that start on data directories which a restore made: on the same ports as often as it takes. */
+/** Starts members on restored data directories, on the same ports as often as needed. */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { program, type EtcdMinor } from '../../tools/programs.ts';
@@ -8,7 +8,7 @@ import { ANY_TIME, startMember, type Member } from './member.ts';
 import { freePorts } from './ports.ts';
 import { run, until } from './processes.ts';
 
-/** Where a member will live: chosen before the restore, because peer URLs make its id. */
+/** A member's addresses and data directory. They are chosen before the restore, because the peer URLs determine the member ID. */
 export interface Site {
   readonly name: string;
   readonly client: string;
@@ -30,7 +30,7 @@ export async function newSites(count: number, folder: string): Promise<Site[]> {
   });
 }
 
-/** As `--initial-cluster` wants it. */
+/** Formats the sites for `--initial-cluster`. */
 export function initialClusterOf(sites: readonly Site[]): string {
   return sites.map(({ name, peer }) => `${name}=${peer}`).join(',');
 }
@@ -40,29 +40,29 @@ export interface RestoredCluster extends AsyncDisposable {
   readonly members: readonly Member[];
   access(changes?: Partial<ClusterAccess>): ClusterAccess;
   etcdctl(args: readonly string[], options?: { readonly endpoints?: readonly string[] }): Promise<string>;
-  /** Adds a voter that starts with nothing. */
+  /** Adds a voter with an empty data directory. */
   grow(site: Site): Promise<Member>;
-  /** Stops one member after the other and starts it again with the etcd of that minor. */
+  /** Performs a rolling restart with the etcd of that minor version. */
   upgrade(minor: EtcdMinor): Promise<void>;
   stop(): Promise<void>;
 }
 
 export interface RestoredOptions {
   readonly minor: EtcdMinor;
-  /** Path of the etcd, where it need not be the one of that minor that tests use. */
+  /** The path of an etcd binary to use instead of the default for that minor version. */
   readonly program?: string;
   readonly sites: readonly Site[];
   readonly token: string;
-  /** User and password of root, where the backup had authentication enabled. */
+  /** The root credentials, if the backup had authentication enabled. */
   readonly auth?: { readonly user: string; readonly password: string };
   readonly flags?: readonly string[];
-  /** Do not wait for a linearizable read through each of them. */
+  /** Set to false to skip waiting for a linearizable read through each member. */
   readonly wait?: boolean;
-  /** All members of their cluster, when only some of them are started by this. */
+  /** All members of the cluster, if this call starts only some of them. */
   readonly joining?: readonly Site[];
 }
 
-/** Starts them as an operator would after a restore, and waits until they serve. */
+/** Starts the members as an operator would after a restore, and waits until they serve clients. */
 export async function startRestored(options: RestoredOptions): Promise<RestoredCluster> {
   const { minor, sites, auth } = options;
   const common = [...(minor === '3.4' ? [] : ['--unsafe-no-fsync']), ANY_TIME, ...(options.flags ?? [])];
@@ -110,17 +110,17 @@ export async function startRestored(options: RestoredOptions): Promise<RestoredC
     return member;
   }
 
-  /** Its listener for metrics is up, and healthy, before the one for clients. */
+  /** The metrics listener is up and healthy before the client listener is. */
   async function serving(member: Member): Promise<void> {
     await member.waitHealthy();
     await until(
       () =>
         member.status().then(
           () => true,
-          // Where users are needed a refusal is an answer, too.
+          // With authentication enabled, a rejection also counts as a response.
           (error: Error) => !/UNAVAILABLE|DEADLINE_EXCEEDED/.test(error.message),
         ),
-      () => `${member.name} is healthy and takes no clients:\n${member.output().slice(-4_000)}`,
+      () => `${member.name} is healthy but does not accept clients:\n${member.output().slice(-4_000)}`,
     );
   }
 

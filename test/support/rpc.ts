@@ -8,14 +8,17 @@ export interface TlsFiles {
   readonly keyFile?: string | undefined;
 }
 
-/** A valid token; `fresh` when the last one was refused. Members take each other's tokens, which matters for learners: they let nobody log in. */
+/**
+ * Returns a valid token; `fresh` is true if the last one was rejected. Members accept each other's tokens, which
+ * matters for learners because they cannot authenticate users.
+ */
 export type TokenSource = (fresh: boolean) => Promise<string>;
 
 /** One connection to one member, for the tests' own calls. */
 export interface Rpc {
-  /** `method` as in `etcdserverpb.KV/Put`. Nothing is retried. */
+  /** `method` has the form `etcdserverpb.KV/Put`. Calls are not retried. */
   call(method: string, request: Buffer, options?: { timeoutMs?: number | undefined }): Promise<Message>;
-  /** Resolves when it is connected, whatever pauses earlier failures have brought. */
+  /** Resolves when connected, regardless of any backoff from earlier failures. */
   ready(timeoutMs?: number): Promise<void>;
   close(): void;
 }
@@ -23,7 +26,7 @@ export interface Rpc {
 const OPTIONS: ChannelOptions = {
   'grpc.max_receive_message_length': 64 * 1024 * 1024,
   'grpc.enable_retries': 0,
-  // Each its own sockets, so that a test that cuts one connection cuts no other.
+  // Each connection has its own sockets, so cutting one does not affect the others.
   'grpc.use_local_subchannel_pool': 1,
   'grpc.initial_reconnect_backoff_ms': 50,
   'grpc.max_reconnect_backoff_ms': 500,
@@ -35,7 +38,7 @@ export function connect(endpoint: string, access: { tls?: TlsFiles | undefined; 
   const read = (file: string | undefined): Buffer | null => (file === undefined ? null : readFileSync(file));
   const secure =
     tls === undefined ? credentials.createInsecure() : credentials.createSsl(read(tls.caFile), read(tls.keyFile), read(tls.certFile));
-  // The certificates hold this name as well, and TLS sends none for an address.
+  // The certificates also contain this name, and TLS sends no SNI for an IP address.
   const client = new Client(url.host, secure, tls === undefined ? OPTIONS : { ...OPTIONS, 'grpc.ssl_target_name_override': 'localhost' });
 
   async function call(method: string, request: Buffer, { timeoutMs = 10_000 }: { timeoutMs?: number | undefined } = {}): Promise<Message> {
@@ -45,7 +48,7 @@ export function connect(endpoint: string, access: { tls?: TlsFiles | undefined; 
       metadata.set('token', await token!(fresh));
       return send(method, request, metadata, timeoutMs);
     }
-    // A member forgets its tokens when it starts again.
+    // A member loses its tokens when it restarts.
     return withToken(false).catch((error: Error) =>
       error.message.includes('invalid auth token') ? withToken(true) : Promise.reject(error),
     );
@@ -74,7 +77,7 @@ export function connect(endpoint: string, access: { tls?: TlsFiles | undefined; 
   return { call, ready, close: () => client.close() };
 }
 
-/** Logs in at one member. */
+/** Authenticates with one member and returns the token. */
 export async function authenticate(rpc: Rpc, user: string, password: string): Promise<string> {
   return text(await rpc.call('etcdserverpb.Auth/Authenticate', encode([1, user], [2, password])), 2);
 }

@@ -5,24 +5,24 @@ import { dirname, join } from 'node:path';
 import { freePorts, until } from './processes.ts';
 import { guardProcess, removeFolder, stateFolder, temporaryFolder } from './watchdog.ts';
 
-/** Until a daemon has ended after SIGTERM. */
+/** How long a daemon may take to exit after SIGTERM. */
 const STOP_MS = 120_000;
 const MADE = process.env['ETCD_WARDEN_TESTED'];
-/** The script of the command line: in tests the program that made-program.ts made, elsewhere that of this checkout. */
+/** The CLI script: in tests, the one that the global setup built; otherwise, the one in this checkout. */
 export const WARDEN = MADE ?? join(import.meta.dirname, '../../bin/etcd-warden');
-/** Node keeps compiled code here. Without it, each command compiles its whole text again. */
+/** Node's compile cache. Without it, every command recompiles all of its code. */
 export const COMPILED = join(dirname(WARDEN), MADE === undefined ? '../.tmp/compiled' : '../compiled');
 
 export interface WardenOptions {
-  /** Added to an environment that holds only PATH and a HOME of its own: nothing of the caller's shell counts. */
+  /** Added to an environment with only PATH and a private HOME. Nothing is inherited from the caller's shell. */
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
   readonly input?: string | Buffer;
-  /** SIGKILL after this; 120 s by default. */
+  /** The process is killed after this time; 120 s by default. */
   readonly timeoutMs?: number;
   /** The script that Node runs; `WARDEN` by default. */
   readonly executable?: string;
-  /** A program that needs no Node, instead of the script. */
+  /** A standalone executable to run instead of the script. */
   readonly program?: string;
 }
 
@@ -31,7 +31,7 @@ export interface WardenResult {
   readonly signal: NodeJS.Signals | null;
   readonly stdout: string;
   readonly stderr: string;
-  /** Standard output as one JSON document. */
+  /** Parses standard output as one JSON document. */
   json<T = Record<string, unknown>>(): T;
 }
 
@@ -44,12 +44,12 @@ export interface RunningWarden {
   readonly done: Promise<WardenResult>;
 }
 
-/** Runs a command line to its end, whatever its exit code. */
+/** Runs a command to completion, regardless of its exit code. */
 export function runWarden(args: readonly string[], options: WardenOptions = {}): Promise<WardenResult> {
   return startWarden(args, options).done;
 }
 
-/** Starts a command line, to send it signals while it runs. */
+/** Starts a command, so that a test can signal it while it runs. */
 export function startWarden(args: readonly string[], options: WardenOptions = {}): RunningWarden {
   const home = temporaryFolder('home');
   const { program = process.execPath, executable = WARDEN } = options;
@@ -60,7 +60,7 @@ export function startWarden(args: readonly string[], options: WardenOptions = {}
       HOME: home,
       XDG_CACHE_HOME: join(home, '.cache'),
       TZ: 'UTC',
-      // The daemon changes a flag of V8 while it runs: it and the commands would refuse and replace each other's code.
+      // The daemon changes a V8 flag at runtime, so it and the commands would reject and overwrite each other's cache entries.
       NODE_COMPILE_CACHE: args[0] === 'run' ? join(COMPILED, 'daemon') : COMPILED,
       STATE_DIRECTORY: stateFolder(),
       ...options.env,
@@ -73,7 +73,7 @@ export function startWarden(args: readonly string[], options: WardenOptions = {}
   const stderr: Buffer[] = [];
   child.stdout.on('data', (chunk: Buffer) => stdout.push(chunk));
   child.stderr.on('data', (chunk: Buffer) => stderr.push(chunk));
-  // A command that reads nothing may end before it was given everything.
+  // A command that does not read its input may exit before all of it is written.
   child.stdin.on('error', () => undefined);
   child.stdin.end(options.input);
   const text = (chunks: readonly Buffer[]): string => Buffer.concat(chunks).toString();
@@ -109,28 +109,28 @@ export function startWarden(args: readonly string[], options: WardenOptions = {}
 
 export interface Daemon extends AsyncDisposable {
   readonly pid: number;
-  /** Probes and metrics. */
+  /** The base URL for probes and metrics. */
   readonly url: string;
   readonly configFile: string;
-  /** Its log so far, standard error included. */
+  /** Returns the log so far, including standard error. */
   output(): string;
-  /** Each line of its log that is JSON. */
+  /** Returns the parsed JSON lines of the log. */
   log(): Record<string, unknown>[];
   get(path: string): Promise<{ status: number; body: string }>;
   /** The sum of a metric's samples whose labels include these; undefined when there is none. */
   metric(name: string, labels?: Readonly<Record<string, string>>): Promise<number | undefined>;
-  /** Writes another configuration and sends SIGHUP. */
+  /** Writes a new configuration and sends SIGHUP. */
   reload(config: WardenConfig): void;
   kill(signal: NodeJS.Signals): void;
-  /** SIGTERM, then its end. */
+  /** Sends SIGTERM and waits for the daemon to exit. */
   stop(): Promise<WardenResult>;
   readonly done: Promise<WardenResult>;
 }
 
-/** As in the configuration file; a string is written as it is. */
+/** The contents of a configuration file. A string is written verbatim. */
 export type WardenConfig = Readonly<Record<string, unknown>> | string;
 
-/** Without examinations, unless the test has a schedule for them: each takes seconds of a processor. */
+/** Turns doctor runs off unless the test schedules them, because each takes seconds of CPU time. */
 function quiet(config: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
   const clusters = config['clusters'];
   if (typeof clusters !== 'object' || clusters === null) return config;
@@ -138,14 +138,17 @@ function quiet(config: Readonly<Record<string, unknown>>): Readonly<Record<strin
   return { ...config, clusters: Object.fromEntries(entries.map(([name, cluster]) => [name, { doctor: { schedule: 'off' }, ...cluster }])) };
 }
 
-/** Starts `etcd-warden run` and resolves when its probes answer. Listener and state folder are filled in where the configuration has none. */
+/**
+ * Starts `etcd-warden run` and resolves when its probes respond. A listener and a state directory are added if the
+ * configuration has none.
+ */
 export async function startDaemon(config: WardenConfig, options: WardenOptions & { args?: readonly string[] } = {}): Promise<Daemon> {
   const folder = temporaryFolder('daemon');
   const configFile = join(folder, 'config.yaml');
   const [port] = (await freePorts(1)) as [number];
   const listen = `127.0.0.1:${port}`;
   function write(wanted: WardenConfig): void {
-    // JSON is YAML.
+    // JSON is valid YAML.
     writeFileSync(
       configFile,
       typeof wanted === 'string' ? wanted : JSON.stringify({ http: { listen }, stateDir: join(folder, 'state'), ...quiet(wanted) }),
@@ -157,8 +160,9 @@ export async function startDaemon(config: WardenConfig, options: WardenOptions &
   const done = running.done.then((result) => {
     removeFolder(folder);
     ended = result;
-    // More and more listeners are a leak.
-    if (output().includes('MaxListenersExceeded') || output().includes('memory leak detected')) throw new Error(`Node warns:\n${output()}`);
+    // A growing number of listeners is a leak.
+    if (output().includes('MaxListenersExceeded') || output().includes('memory leak detected'))
+      throw new Error(`Node printed a warning:\n${output()}`);
     return result;
   });
   const url = `http://${typeof config === 'object' ? ((config['http'] as { listen?: string } | undefined)?.listen ?? listen) : listenOf(config, listen)}`;
@@ -169,13 +173,13 @@ export async function startDaemon(config: WardenConfig, options: WardenOptions &
   }
   async function stop(): Promise<WardenResult> {
     running.kill('SIGTERM');
-    // Before the limit of the test, which would say nothing of what the daemon waits for.
+    // Fail before the test timeout, which would not show what the daemon is waiting for.
     const late = AbortSignal.timeout(STOP_MS);
     return Promise.race([
       done,
       once(late, 'abort').then(() => {
         running.kill('SIGKILL');
-        throw new Error(`the daemon runs ${STOP_MS / 1000} s after SIGTERM:\n${output()}`);
+        throw new Error(`the daemon is still running ${STOP_MS / 1000} s after SIGTERM:\n${output()}`);
       }),
     ]);
   }
@@ -184,13 +188,13 @@ export async function startDaemon(config: WardenConfig, options: WardenOptions &
   try {
     await until(
       async () => {
-        if (ended !== undefined) throw new Error(`the daemon ended with ${ended.code ?? ended.signal}:\n${output()}`);
+        if (ended !== undefined) throw new Error(`the daemon exited with ${ended.code ?? ended.signal}:\n${output()}`);
         return get('/healthz').then(
           ({ status }) => status === 200,
           () => false,
         );
       },
-      () => `the daemon does not answer at ${url}:\n${output()}`,
+      () => `the daemon does not respond at ${url}:\n${output()}`,
     );
   } catch (error) {
     running.kill('SIGKILL');
@@ -219,7 +223,7 @@ export async function startDaemon(config: WardenConfig, options: WardenOptions &
   };
 }
 
-/** The listener that a configuration of text names. */
+/** Extracts the listen address from a configuration given as text. */
 function listenOf(config: string, fallback: string): string {
   return /^http:\s*\n\s+listen:\s*['"]?([^\s'"]+)/m.exec(config)?.[1] ?? fallback;
 }

@@ -5,17 +5,17 @@ import { pipeline } from 'node:stream/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { reset } from './reset.ts';
 
-/** A proxy before a real S3 server that misbehaves on demand. Requests pass unchanged, Host included, because it is signed. */
+/** A fault-injecting proxy in front of a real S3 server. Requests pass unchanged, including the Host header, because it is signed. */
 export interface S3FaultProxy extends AsyncDisposable {
   readonly url: string;
   /** Every request so far, in the order of arrival. */
   readonly requests: readonly S3Request[];
-  /** Lets calls fail from now on; several rules may stand, the first that fits is used. */
+  /** Adds a fault rule. If several rules match, the first one applies. */
   fail(rule: FaultRule): AppliedRule;
-  /** Takes all rules back; stalled requests are reset. */
+  /** Removes all rules and resets stalled requests. */
   clear(): void;
   count(verb: S3Verb): number;
-  /** The most calls of a verb that were under way at one time. */
+  /** Returns the highest number of concurrent calls of an operation. */
   concurrent(verb: S3Verb): number;
   close(): Promise<void>;
 }
@@ -42,9 +42,9 @@ export interface S3Request {
   /** Bucket, key and query, as sent. */
   readonly path: string;
   readonly headers: IncomingMessage['headers'];
-  /** What was answered; undefined = nothing yet, or no answer at all. */
+  /** The response status; undefined if there is no response (yet). */
   readonly status: number | undefined;
-  /** The fault that it met. */
+  /** The fault that was injected. */
   readonly fault: FaultAction | undefined;
 }
 
@@ -52,20 +52,20 @@ export interface FaultRule {
   readonly verb: S3Verb;
   /** The first call that fails, counted from now on; 1 by default. */
   readonly nth?: number;
-  /** How many calls fail from then on; 1 by default. */
+  /** How many consecutive calls fail; 1 by default. */
   readonly times?: number;
-  /** Only calls whose decoded path contains this. */
+  /** Matches only calls whose decoded path contains this. */
   readonly path?: string;
   readonly action: FaultAction;
 }
 
 export interface AppliedRule {
-  /** How many calls have failed by it. */
+  /** How many calls the rule has failed. */
   readonly hits: number;
 }
 
 export type FaultAction =
-  /** Answered by the proxy; the server sees the request only with `after`. */
+  /** The proxy responds itself. The server sees the request only with `after`. */
   | {
       readonly status: number;
       readonly code: string;
@@ -73,34 +73,37 @@ export type FaultAction =
       readonly headers?: Record<string, string>;
       readonly after?: boolean;
     }
-  /** 200 with an Error document, as S3 does when something fails after it has sent the status. */
+  /** Status 200 with an Error document, as S3 sends when a failure occurs after the status was sent. */
   | { readonly errorBody200: string }
-  /** Connection reset: the server never saw it. */
+  /** Resets the connection before the server sees the request. */
   | 'reset-before'
-  /** Connection reset when the server had answered: whether it acted is unknown to the client. */
+  /** Resets the connection after the server has responded, so the client does not know the outcome. */
   | 'reset-after'
-  /** No answer, and the server never saw it. */
+  /** Never responds, and the server never sees the request. */
   | 'stall'
-  /** No answer although the server acted. */
+  /** Never responds, although the server handled the request. */
   | 'stall-after'
-  /** Bytes per second, both ways. */
+  /** Limits both directions to this many bytes per second. */
   | { readonly drip: number }
-  /** Milliseconds before the request goes on. */
+  /** Delays the request. */
   | { readonly delayMs: number }
-  /** The body breaks off after so many bytes: connection reset. */
+  /** Resets the connection after this many body bytes. */
   | { readonly shortRead: number }
-  /** The body ends after so many bytes, and Content-Length says that this is all. */
+  /** Truncates the body to this many bytes, with a matching Content-Length. */
   | { readonly shortBody: number }
-  /** The body stops after so many bytes, and the connection stays open. */
+  /** Stalls the body after this many bytes and keeps the connection open. */
   | { readonly stallAt: number }
-  /** One bit differs in the middle: of the request's body for uploads, else of the answer's. */
+  /** Flips one bit in the middle of the request body for uploads, or of the response body otherwise. */
   | 'flip-byte'
-  /** The page before this one once more; the page itself when it is the first. */
+  /** Returns the previous page again. The first page is returned unchanged. */
   | 'repeat-page'
-  /** The entries of the page in the opposite order. */
+  /** Reverses the entries of the page. */
   | 'unsorted-page';
 
-/** A service that does not do all that the server behind the proxy can: what it answers instead, or changes there before the request goes on. */
+/**
+ * Simulates a service with fewer features than the real server. It responds instead of the server, or changes the
+ * server's state before the request is forwarded.
+ */
 export type Quirk = (
   request: Pick<S3Request, 'verb' | 'method' | 'path' | 'headers'>,
 ) => { readonly status: number; readonly code: string; readonly message?: string } | Promise<void> | undefined;
@@ -130,7 +133,7 @@ export async function startS3FaultProxy(target: string, quirk?: Quirk): Promise<
   }
 
   async function handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    // A client that takes this for its HTTP proxy names the host too.
+    // A client that uses this as its HTTP proxy sends an absolute URL.
     const path = (request.url ?? '/').replace(/^http:\/\/[^/]+/, '');
     const verb = verbOf(request.method ?? 'GET', path, request.headers);
     const fault = faultFor(verb, path);
@@ -182,7 +185,7 @@ export async function startS3FaultProxy(target: string, quirk?: Quirk): Promise<
       headers,
     });
     const answered = new Promise<IncomingMessage>((resolve, reject) => outgoing.once('response', resolve).once('error', reject));
-    // Attached at once: the error may come while the body is still being sent.
+    // Attach a handler immediately, because the error may occur while the body is still being sent.
     answered.catch(() => undefined);
     response.once('close', () => outgoing.destroy());
     const uploading = verb === 'PutObject' || verb === 'UploadPart';
@@ -221,12 +224,12 @@ export async function startS3FaultProxy(target: string, quirk?: Quirk): Promise<
     const length = Number(headers['content-length'] ?? 0);
     if (typeof fault === 'object' && 'shortBody' in fault) headers['content-length'] = String(Math.min(length, fault.shortBody));
     response.writeHead(reply.statusCode ?? 200, headers);
-    // Silence in the middle ends when the rules are taken back.
+    // A stall in the middle of the body ends when the rules are cleared.
     if (typeof fault === 'object' && 'stallAt' in fault) stall(request);
     try {
       await pipeline([reply, ...spoilers(fault, length), response]);
     } catch {
-      // Cut on purpose, or one of the two sides is gone: the other must learn of it.
+      // The stream was cut on purpose, or one side disconnected. The other side must find out.
       reset(request.socket);
     }
   }
@@ -263,7 +266,10 @@ export async function startS3FaultProxy(target: string, quirk?: Quirk): Promise<
   };
 }
 
-/** Path style only: /bucket/key. https://docs.aws.amazon.com/AmazonS3/latest/API/API_Operations_Amazon_Simple_Storage_Service.html */
+/**
+ * Supports only path-style addressing (/bucket/key).
+ * https://docs.aws.amazon.com/AmazonS3/latest/API/API_Operations_Amazon_Simple_Storage_Service.html
+ */
 function verbOf(method: string, path: string, headers: IncomingMessage['headers']): S3Verb {
   const url = new URL(path, 'http://s3');
   const query = url.searchParams;
@@ -284,7 +290,7 @@ function verbOf(method: string, path: string, headers: IncomingMessage['headers'
   return verbs[method] ?? 'Other';
 }
 
-/** What a body goes through on its way to suffer the fault. */
+/** Returns the transforms that inject the fault into a body. */
 function spoilers(fault: FaultAction | undefined, length: number): Transform[] {
   if (fault === 'flip-byte') return [flip(Math.floor(length / 2))];
   if (typeof fault !== 'object') return [];
@@ -325,7 +331,7 @@ function drip(bytesPerSecond: number): Transform {
   });
 }
 
-/** Passes so many bytes on; what comes after is an error, makes it wait for ever, or is swallowed. */
+/** Forwards this many bytes, and then fails, stalls forever, or discards the rest. */
 function cut(bytes: number, after: 'error' | 'silence' | 'end'): Transform {
   let left = bytes;
   return new Transform({
@@ -348,7 +354,7 @@ async function drain(stream: Readable): Promise<Buffer> {
 
 function answer(response: ServerResponse, status: number, body: Buffer | string, headers: Record<string, string> = {}): void {
   response.writeHead(status, { 'content-type': 'application/xml', 'content-length': Buffer.byteLength(body), ...headers });
-  // HEAD has no body, whatever its length.
+  // A HEAD response has no body, regardless of Content-Length.
   response.end(response.req.method === 'HEAD' ? undefined : body);
 }
 

@@ -1,6 +1,7 @@
 /**
- * What services leave out that speak S3, each with the place where it is written down. A real server does the rest. Addresses are their shape, not theirs: names
- * below example.test, which no DNS server resolves: the fault proxy answers for them.
+ * The features that S3-compatible services lack, each with its source. A real server handles everything else. Addresses
+ * only imitate the real ones: they are under example.test, which no DNS server resolves, and the fault proxy responds
+ * for them.
  */
 import { DeleteObjectCommand, PutBucketVersioningCommand } from '@aws-sdk/client-s3';
 import type { Gateway } from './gateway.ts';
@@ -9,7 +10,7 @@ import type { Quirk } from './s3-fault-proxy.ts';
 export interface ServiceProfile {
   readonly name: string;
   readonly quirk: (gateway: Gateway, bucket: string) => Quirk;
-  /** The bucket keeps old versions whether asked to or not. */
+  /** The bucket always keeps old versions. */
   readonly versioned?: boolean;
 }
 
@@ -44,7 +45,7 @@ export const SERVICES: readonly ServiceProfile[] = [
     },
   },
   {
-    // cloud.google.com/storage/docs/xml-api: preconditions have headers of their own, others are passed over.
+    // cloud.google.com/storage/docs/xml-api: preconditions use their own headers, and others are ignored.
     name: 'Google Cloud Storage',
     quirk: (gateway, bucket) => (request) => {
       if (hasQuery(request.path, 'object-lock')) return { status: 400, code: 'InvalidArgument', message: 'Invalid argument.' };
@@ -63,14 +64,14 @@ export const SERVICES: readonly ServiceProfile[] = [
         : undefined),
   },
   {
-    // docs.ceph.com/en/latest/radosgw/s3: a user without the right to ask for locks gets AccessDenied.
+    // docs.ceph.com/en/latest/radosgw/s3: a user without permission to read locks gets AccessDenied.
     name: 'Ceph',
     quirk: () => (request) =>
       hasQuery(request.path, 'object-lock') ? { status: 403, code: 'AccessDenied', message: 'Access denied.' } : asksForWholeCrc(request),
   },
   {
-    // minio/minio#20845: FULL_OBJECT came in 2025.
-    name: 'MinIO of 2024',
+    // minio/minio#20845: FULL_OBJECT was added in 2025.
+    name: 'MinIO (2024)',
     quirk: () => (request) =>
       request.headers['x-amz-checksum-type'] === 'FULL_OBJECT'
         ? { status: 400, code: 'InvalidArgument', message: 'Invalid checksum provided.' }

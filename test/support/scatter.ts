@@ -1,6 +1,6 @@
 /**
- * The pages of a database in another order, as churn leaves them: trees scattered over the file, and between their pages free ones that were pages of a tree
- * once, claim to be some longer run, or hold anything.
+ * A database with its pages reordered, as after churn. Trees are scattered across the file. The free pages between them
+ * hold stale tree pages, false overflow counts or random bytes.
  */
 import type { BoltFile } from './bolt-file.ts';
 import { fnv1a64 } from '../../src/boltdb/meta.ts';
@@ -8,11 +8,14 @@ import type { Random } from './random.ts';
 
 export interface Scattered {
   readonly bytes: Buffer;
-  /** Pages that belong to a tree, overflow included, in either place. */
+  /** The pages that belong to a tree, including overflow pages. */
   readonly live: readonly number[];
 }
 
-/** Little-endian, without a stored list of free pages. @param free at most so many free pages before each page */
+/**
+ * Supports only little-endian files without a stored freelist.
+ * @param free the maximum number of free pages before each page
+ */
 export function scatter(file: BoltFile, random: Random, free = 2): Scattered {
   const { pageSize } = file;
   const runs = [...file.kinds.keys()].map((id) => ({ id, pages: file.bytes.readUInt32LE(id * pageSize + 12) + 1 }));
@@ -55,7 +58,7 @@ export function scatter(file: BoltFile, random: Random, free = 2): Scattered {
     if (kind === 0) random.fill(page);
     else file.bytes.copy(page, 0, id * pageSize, (id + 1) * pageSize);
     if (kind > 0) page.writeBigUInt64LE(BigInt(gap), 0);
-    // What follows it may be in use by another page now.
+    // Its overflow pages may now be in use by another page.
     if (kind === 2) page.writeUInt32LE(random.below(Math.min(5, next - gap)), 12);
   }
   for (const meta of [0, 1]) {

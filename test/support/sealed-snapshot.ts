@@ -1,4 +1,4 @@
-/** A small snapshot of etcd as it lies in a store: a random history in a bbolt file, its trailer, compressed and perhaps encrypted. */
+/** A small etcd snapshot as it is stored: a random history in a bbolt file with its trailer, compressed and optionally encrypted. */
 import { createHash } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -15,10 +15,10 @@ import { seeded } from './random.ts';
 
 export interface SealedSnapshot {
   readonly history: ModelHistory;
-  /** Database and trailer. */
+  /** The database and its trailer. */
   readonly plain: Buffer;
   readonly stored: Buffer;
-  /** What a manifest of it says; proved by a member named m2. */
+  /** The manifest fields, with a proof from member m2. */
   readonly fields: ManifestFields;
 }
 
@@ -26,9 +26,9 @@ export interface SnapshotOptions {
   readonly seed?: number;
   /** age recipients. */
   readonly recipients?: readonly string[];
-  /** Changes the database before its trailer is made: what a member with a broken disk sends. */
+  /** Modifies the database before its trailer is computed, like a member with a faulty disk. */
   readonly damage?: (database: Buffer) => void;
-  /** As 3.6 and later write it. */
+  /** The storage version that 3.6 and later write. */
   readonly storageVersion?: string;
 }
 
@@ -41,7 +41,7 @@ export async function sealedSnapshot({ seed = 3, recipients = [], damage, storag
   return { history, plain, stored, fields: fieldsOf(history, plain, figures) };
 }
 
-/** Puts it into each store with a manifest of its own. */
+/** Writes the snapshot and its manifest to each store. */
 export function seedSnapshot(stores: readonly MemoryStore[], { stored, fields }: SealedSnapshot, more: ManifestFields = {}): Manifest {
   const manifest = seedBackup(stores, { ...fields, ...more });
   for (const store of stores) store.objects.set(keyOfData(manifest), { body: Buffer.from(stored), modified: new Date(manifest.time) });

@@ -17,7 +17,7 @@ export interface Seaweedfs extends AsyncDisposable {
 
 const KEYS = { accessKey: 'warden-test', secretKey: 'warden-test-secret' };
 
-/** A whole SeaweedFS in one process, on loopback. */
+/** Starts all SeaweedFS components in one process, on loopback. */
 export async function startSeaweedfs(): Promise<Seaweedfs> {
   const folder = temporaryFolder('seaweedfs');
   const data = join(folder, 'data');
@@ -61,13 +61,13 @@ export async function startSeaweedfs(): Promise<Seaweedfs> {
   try {
     await until(
       async () => {
-        if (running.result() !== undefined) throw new Error(`weed ended:\n${running.output()}`);
+        if (running.result() !== undefined) throw new Error(`weed exited:\n${running.output()}`);
         return client.send(new ListBucketsCommand({})).then(
           () => true,
           () => false,
         );
       },
-      () => `weed does not answer:\n${running.output().slice(-4_000)}`,
+      () => `weed does not respond:\n${running.output().slice(-4_000)}`,
     );
   } catch (error) {
     await stop();

@@ -1,4 +1,4 @@
-/** Keys and signatures for tests only, made by ssh-keygen (OpenSSH 9.2) and openssl 3.0. */
+/** Keys and signatures for tests only, generated with ssh-keygen (OpenSSH 9.2) and openssl 3.0. */
 import { parsePrivateKey } from '../../src/config/signing-keys.ts';
 import { createSigner } from '../../src/format/sshsig.ts';
 
@@ -56,5 +56,5 @@ export const FILE_SIGNATURE =
   'U1NIU0lHAAAAAQAAADMAAAALc3NoLWVkMjU1MTkAAAAgDr6Ygyy4vOf/M316jaBFgomlV75mI39qsmX8juN5weMAAAAEZmlsZQAAAAAAAAAGc2hhNTEyAAAAUwAAAAtzc2gtZWQyNTUxOQAAAECtujKlKz9zUoJ6rtbmv30G0sFry3yTuwF6XfiuZDI4SavVETSLLpvUbb6kze493ij1ob1htcWW9MhO7wXdwXMO';
 
 export const ours = createSigner(parsePrivateKey(OPENSSH_KEY));
-/** Its key is not trusted. */
+/** A signer whose key is not trusted. */
 export const theirs = createSigner(parsePrivateKey(PEM_KEY));

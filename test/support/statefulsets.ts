@@ -1,4 +1,4 @@
-/** Manifests of StatefulSets that run etcd, and inputs of plans for them. */
+/** Manifests of StatefulSets that run etcd, and plan inputs for them. */
 import { readFileSync } from 'node:fs';
 import { readManifests } from '../../src/kubernetes/read-manifests.ts';
 import type { JsonObject } from '../../src/kubernetes/types.ts';
@@ -12,12 +12,16 @@ import { plannedInput, plannedSource } from './restore-plans.ts';
 
 const NOWHERE: GivenPlaces = { initialCluster: undefined, dataDir: undefined, walDir: undefined };
 
-/** As the chart renders it in the mode `sidecar`. */
+/** Returns the manifest that the chart renders in `sidecar` mode. */
 export function sidecarManifest(): string {
   return readFileSync(new URL('../../deploy/kubernetes/sidecar.yaml', import.meta.url), 'utf8');
 }
 
-/** The variables and volumes that the chart of Bitnami gives its pods. @param env further ones, as lines of YAML. @param extra of the container */
+/**
+ * Has the environment variables and volumes that the Bitnami chart gives its pods.
+ * @param env additional environment variables, as YAML lines
+ * @param extra additional container fields
+ */
 export function bitnamiManifest({ env = '', extra = '', policy = 'Parallel' } = {}): string {
   const host = 'db-headless.shop.svc.cluster.local';
   const members = [0, 1, 2].map((index) => `db-${index}=http://db-${index}.${host}:2380`).join(',');
@@ -63,7 +67,10 @@ ${extra}
 `;
 }
 
-/** A StatefulSet of our own making. @param container its lines, such as `command: [...]` */
+/**
+ * Returns a custom StatefulSet.
+ * @param container the container's YAML lines, such as `command: [...]`
+ */
 export function ownManifest(container: string, { replicas = 3, spec = 'podManagementPolicy: Parallel' } = {}): string {
   return `
 apiVersion: apps/v1

@@ -3,33 +3,33 @@ import { Transform } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { reset } from './reset.ts';
 
-/** A wire between a client and a member that can be bent and cut. Faults meet the open connections as well as new ones. */
+/** A fault-injecting TCP proxy between a client and a member. Faults affect both open and new connections. */
 export interface TcpProxy extends AsyncDisposable {
   readonly port: number;
   /** `scheme://127.0.0.1:port`, with the scheme of the target. */
   readonly endpoint: string;
-  /** Connections that are open now. */
+  /** The number of open connections. */
   readonly open: number;
-  /** Bytes that went from the target to clients so far. */
+  /** The bytes sent from the target to clients so far. */
   readonly received: number;
-  /** Nothing goes through in either direction, and nothing is lost: it goes on at `resume`. */
+  /** Blocks both directions without losing data, until `resume`. */
   pause(): void;
   resume(): void;
   /** Resets all open connections. */
   reset(): void;
-  /** Everything arrives later by this many milliseconds. */
+  /** Delays all traffic by this many milliseconds. */
   delay(ms: number): void;
-  /** Like a firewall that drops packets: what is sent from now on is lost, connections open and stay. Undone by `heal`. */
+  /** Drops all data like a firewall, until `heal`. Connections are still accepted and stay open. */
   blackhole(): void;
-  /** Bytes per second from the target to each client; 0 = as fast as possible. */
+  /** Limits the bytes per second from the target to each client; 0 is unlimited. */
   limit(bytesPerSecond: number): void;
-  /** Resets the connection on which that many more bytes have come from the target, then works as before. Resolves when it was done. */
+  /** Resets one connection after this many more bytes from the target, and then works normally. Resolves after the reset. */
   cutAfter(bytes: number): Promise<void>;
-  /** New connections are refused: reset at once. Undone by `heal`. */
+  /** Resets new connections immediately, until `heal`. */
   refuse(): void;
-  /** As when an address is given to another machine: open connections are reset, and new ones lead there. */
+  /** Simulates reassigning the address to a different host: open connections are reset, and new ones go to `target`. */
   switchTo(target: string): void;
-  /** No fault from now on. Connections that lost bytes are reset. */
+  /** Clears all faults and resets connections that lost data. */
   heal(): void;
   close(): Promise<void>;
 }
@@ -47,9 +47,9 @@ export async function startTcpProxy(target: string): Promise<TcpProxy> {
     woken = Promise.withResolvers<void>();
   }
 
-  /** Bytes of one direction pass through here. */
+  /** Applies the faults to one direction. */
   function gate(downstream: boolean): Transform {
-    // On their way: a delay must not slow the stream down, so the next bytes are taken before these have arrived.
+    // The chunks in flight. A delay must not reduce throughput, so new chunks are accepted before these are delivered.
     const late: Buffer[] = [];
     let due = 0;
     let arrived = Promise.withResolvers<void>();
@@ -69,7 +69,7 @@ export async function startTcpProxy(target: string): Promise<TcpProxy> {
             const kept = chunk.subarray(0, Math.max(0, chunk.length + cut.left));
             cut = undefined;
             this.push(kept);
-            // What came before the cut must reach the client first.
+            // The bytes before the cut must reach the client first.
             await delay(10);
             done(new Error('cut'));
             finished();
@@ -96,7 +96,7 @@ export async function startTcpProxy(target: string): Promise<TcpProxy> {
     });
   }
 
-  // Half-open: an end in one direction must not cut the bytes that are still to come in the other.
+  // Allow half-open connections: closing one direction must not cut off the remaining bytes in the other.
   const server = createServer({ allowHalfOpen: true }, (client) => {
     if (faults.refuse) {
       client.on('error', () => undefined);
@@ -122,7 +122,7 @@ export async function startTcpProxy(target: string): Promise<TcpProxy> {
         sockets.delete(socket);
         if (hadError) drop();
         else if (client.destroyed && member.destroyed) drop();
-        // The other side has ended too, once what is under way has arrived; a client that is gone takes nothing any more.
+        // A closed member side ends the client once the data in flight is delivered. A closed client accepts nothing more.
         else if (socket === client) member.destroy();
       });
     }

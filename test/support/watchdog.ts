@@ -6,8 +6,9 @@ import { join } from 'node:path';
 import type { Writable } from 'node:stream';
 
 /**
- * Nothing outlives the tests, not even when the test process is killed with SIGKILL: a shell in a session of its own holds the reading end of a
- * pipe. When the writing end is gone, so is the test process; the shell then kills every process and removes every folder that it was told of.
+ * Ensures that nothing outlives the tests, even if the test process is killed with SIGKILL. A shell in its own session
+ * holds the read end of a pipe. When the write end closes, the test process has exited, and the shell kills every
+ * registered process and removes every registered directory.
  */
 const WATCHDOG = `
 pids=
@@ -23,34 +24,34 @@ done
 for folder; do rm -rf "$folder" 2>/dev/null || { sleep 0.2; rm -rf "$folder"; }; done
 `;
 
-/** What the files that run at the same time can need together. */
+/** The space that concurrently running test files may need in total. */
 const MEMORY_BYTES = 4 * 2 ** 30;
 
 let watchdog: ChildProcessByStdio<Writable, null, null> | undefined;
 let state: string | undefined;
 
-/** Sees to it that the process is killed when this one ends, in whatever way. */
+/** Ensures that the child is killed when this process exits, however it exits. */
 export function guardProcess(child: ChildProcess): void {
   const { pid } = child;
   if (pid === undefined) return;
   tell(`kill ${pid}`);
-  // The id may be given to a stranger once the process has been waited for.
+  // The PID may be reused once the process has been reaped.
   child.once('exit', () => tell(`forget ${pid}`));
 }
 
-/** A new empty folder, in memory where the machine has room for that, that is removed when this process ends at the latest. */
+/** Creates an empty directory, in memory if the host has enough space. It is removed when this process exits, at the latest. */
 export function temporaryFolder(purpose: string, root: string = memoryFolder()): string {
   const folder = mkdtempSync(join(root, `etcd-warden-${purpose}-`));
   guardFolder(folder);
   return folder;
 }
 
-/** For all commands of a test file. Where no option names a state folder, root would use that of the machine. */
+/** The state directory for all commands of a test file. Without one, root would use the host's state directory. */
 export function stateFolder(): string {
   return (state ??= temporaryFolder('state'));
 }
 
-/** Kills the guarded processes and removes the guarded folders now, as at the end of this process. */
+/** Kills the guarded processes and removes the guarded directories now, as on process exit. */
 export async function cleanUp(): Promise<void> {
   const ending = watchdog;
   watchdog = state = undefined;
@@ -68,7 +69,10 @@ export function removeFolder(folder: string): void {
   rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 50 });
 }
 
-/** Where files cost no disk write. A container has only 64 MiB there by default, and each etcd reserves twice that for its log. */
+/**
+ * Returns a memory-backed directory if it is large enough. A container has only 64 MiB there by default, and each etcd
+ * preallocates twice that for its WAL.
+ */
 export function memoryFolder(): string {
   if (!existsSync('/dev/shm')) return tmpdir();
   const { blocks, bsize } = statfsSync('/dev/shm');
@@ -81,13 +85,13 @@ function tell(order: string): void {
 }
 
 function startWatchdog(): ChildProcessByStdio<Writable, null, null> {
-  // Detached: Ctrl-C goes to the whole foreground group, and the watchdog must see the end of the others.
+  // Detached, because Ctrl-C goes to the whole foreground group and the watchdog must outlive the other processes.
   const shell = spawn('/bin/sh', ['-c', WATCHDOG, 'etcd-warden-watchdog'], { detached: true, stdio: ['pipe', 'ignore', 'ignore'] });
   shell.unref();
   // The pipe must not keep the test process alive.
   (shell.stdin as unknown as { unref(): void }).unref();
   shell.stdin.on('error', () => {
-    // The shell is gone only when somebody killed it; the tests still clean up after themselves.
+    // This only happens if the shell was killed. The tests still clean up after themselves.
   });
   return shell;
 }

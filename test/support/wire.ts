@@ -1,15 +1,16 @@
 /**
- * Just enough protobuf for the tests to speak with etcd without the code under test: fields by number, as in etcd's rpc.proto and kv.proto.
+ * Just enough protobuf for tests to talk to etcd without the code under test. Fields are addressed by number, as in
+ * etcd's rpc.proto and kv.proto.
  * https://protobuf.dev/programming-guides/encoding/
  */
 export type Field = readonly [number: number, value: number | bigint | boolean | string | Buffer];
-/** Every value of every field: varints as bigint (two's complement not undone), the rest as bytes. */
+/** All values of each field: varints as unsigned bigint, and everything else as bytes. */
 export type Message = ReadonlyMap<number, readonly (bigint | Buffer)[]>;
 
 const VARINT = 0;
 const BYTES = 2;
 
-/** Default values are written too, except that an empty message is empty. */
+/** Unlike proto3 encoders, this also writes default values. An empty message stays empty. */
 export function encode(...fields: readonly Field[]): Buffer {
   const parts: Buffer[] = [];
   for (const [number, value] of fields) {
@@ -73,7 +74,7 @@ export function messages(message: Message, field: number): Message[] {
 }
 
 function varint(value: bigint): Buffer {
-  // Nearly all are small: tags, lengths of keys.
+  // Nearly all varints are small tags or key lengths.
   if (value < 0x80n) return Buffer.of(Number(value));
   const out: number[] = [];
   let rest = value;

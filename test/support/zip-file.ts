@@ -1,4 +1,4 @@
-/** Zip archives byte by byte, as Go's archive/zip writes them: sizes behind the data, zip64 where they do not fit. */
+/** Builds zip archives as Go's archive/zip writes them: sizes in a data descriptor after the data, and zip64 where they do not fit. */
 import { crc32, deflateRawSync } from 'node:zlib';
 
 export interface ZipContent {
@@ -10,10 +10,10 @@ export interface ZipOptions {
   readonly method?: 0 | 8 | 93;
   /** Writes every size as if it needed 64 bits. */
   readonly zip64?: boolean;
-  /** General purpose bits; 8 = sizes behind the data, 1 = encrypted. */
+  /** The general purpose bit flags: 8 = data descriptor, 1 = encrypted. */
   readonly flags?: number;
   readonly comment?: string;
-  /** What the directory says instead of the truth. */
+  /** False values to write to the central directory. */
   readonly lie?: { readonly plainBytes?: number; readonly crc32?: number };
 }
 

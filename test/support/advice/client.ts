@@ -1,4 +1,4 @@
-/** A client that goes on writing during a disaster, and remembers what etcd has acknowledged. */
+/** A client that keeps writing during a disaster and records which writes etcd acknowledged. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Cluster } from '../cluster.ts';
 import { encode, integer, messages } from '../wire.ts';
@@ -6,9 +6,9 @@ import { encode, integer, messages } from '../wire.ts';
 export const WRITTEN = '/written/';
 
 export interface WritingClient extends AsyncDisposable {
-  /** Keys that must be there for ever. */
+  /** Keys that must never be lost. */
   readonly acknowledged: ReadonlySet<string>;
-  /** Resolves when no answer can come any more. */
+  /** Resolves when no request is in flight. */
   stop(): Promise<void>;
 }
 
@@ -26,7 +26,7 @@ export async function startClient({ members }: Cluster): Promise<WritingClient> 
       const reply = await three[count % 3]!.rpc.call('etcdserverpb.KV/Put', encode([1, key], [2, 'x']), { timeoutMs: PATIENCE_MS })
         // Many members are down or full on purpose.
         .catch(() => undefined);
-      // A member with foreign data takes writes too, which are none of this cluster.
+      // A member with foreign data also accepts writes, but they do not belong to this cluster.
       if (reply !== undefined && integer(messages(reply, 1)[0]!, 1) === clusterId) acknowledged.add(key);
       await delay(EVERY_MS, undefined, { signal: stopping.signal }).catch(() => undefined);
     }

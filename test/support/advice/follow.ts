@@ -1,6 +1,6 @@
 /**
- * Follows printed advice, and knows nothing of etcd: it asks the tool, runs the commands word for word, step by step, and asks again,
- * until nothing is left to do.
+ * Follows printed advice without any knowledge of etcd: runs `status` or `doctor`, executes the printed commands
+ * verbatim and in order, and repeats until nothing is left to do.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Duty } from './disaster.ts';
@@ -10,22 +10,22 @@ import { errorText } from './text.ts';
 import type { World } from './world.ts';
 
 const MOST_TURNS = 20;
-/** Until a started etcd answers. */
+/** Time for a started etcd to begin responding. */
 const SETTLE_MS = 4_000;
-/** A story tells what such a command has said. */
+/** The transcript includes the output of commands that take longer than this. */
 const LONG_SECONDS = 40;
-/** Verbs that only look say with their exit code how bad it is. */
+/** Read-only commands report the severity of their findings in the exit code. */
 const LOOKS = /\betcd-warden (?:status|doctor)\b/;
 
 export interface Story {
-  /** Each step that was followed, and what came of it. */
+  /** Each step that was followed, with its outcome. */
   readonly told: string[];
   readonly violations: string[];
 }
 
 export interface FollowOptions {
   readonly duties: ReadonlySet<Duty>;
-  /** The verb that is asked in this turn. */
+  /** The command to run for advice in this turn. */
   readonly verb: (turn: number) => 'status' | 'doctor';
   readonly say?: (sentence: string) => void;
 }
@@ -41,7 +41,7 @@ export async function followAdvice(world: World, { duties, verb, say }: FollowOp
     violations.push(sentence);
     tell(`VIOLATION: ${sentence}`);
   };
-  /** How often each step was printed. */
+  /** Counts how often each step was printed. */
   const printed = new Map<string, number>();
 
   async function run(line: string, { where }: Pick<PrintedStep, 'where'>): Promise<string> {
@@ -53,34 +53,34 @@ export async function followAdvice(world: World, { duties, verb, say }: FollowOp
     tell(`${where ?? 'anywhere'}$ ${line} -> ${code}`);
     const seconds = Math.round((performance.now() - began) / 1_000);
     if (seconds > LONG_SECONDS) tell(`that took ${seconds} s:\n${stderr}${stdout}`);
-    if (code !== 0 && !LOOKS.test(line)) blame(`a printed command failed with ${code}: ${line}\n${stderr}${stdout}`);
+    if (code !== 0 && !LOOKS.test(line)) blame(`a printed command exited with code ${code}: ${line}\n${stderr}${stdout}`);
     return stdout;
   }
 
-  /** @returns whether it changed anything */
+  /** @returns whether the step changed anything */
   async function follow(step: PrintedStep): Promise<boolean> {
     const key = JSON.stringify([step.title.replaceAll(/\d+/g, '#'), step.where]);
     const times = (printed.get(key) ?? 0) + 1;
     printed.set(key, times);
     if (times > 4) {
-      blame(`it advises the same again and again: ${step.title}`);
+      blame(`the same advice is given repeatedly: ${step.title}`);
       return false;
     }
     if (isForPerson(step)) {
       const decided = await decide(world, step);
-      if (decided.kind === 'done') tell(`by hand: ${step.title}`);
+      if (decided.kind === 'done') tell(`done manually: ${step.title}`);
       if (decided.kind === 'done' && decided.duty !== undefined && !duties.has(decided.duty))
-        blame(`it leaves to a person what it could do itself: ${step.title}`);
-      if (decided.kind === 'unknown') tell(`left to a person: ${step.title}`);
+        blame(`the advice leaves to an operator what etcd-warden could do itself: ${step.title}`);
+      if (decided.kind === 'unknown') tell(`left to an operator: ${step.title}`);
       return decided.kind === 'done';
     }
-    // It was of no use twice, so its notes count.
+    // The step failed to help twice, so follow its notes instead.
     if (times > 2) return followNotes(step);
     for (const line of step.commands) await run(line, step);
     return step.commands.length > 0;
   }
 
-  /** The lines below the sentence of a note are commands. Those that explain a log print steps of their own. */
+  /** In a note, the lines after the first are commands. Commands that analyze a log print steps of their own. */
   async function followNotes(step: PrintedStep): Promise<boolean> {
     let acted = false;
     for (const line of step.notes.flatMap((note) => note.split('\n').slice(1))) {
@@ -99,7 +99,7 @@ export async function followAdvice(world: World, { duties, verb, say }: FollowOp
     try {
       ({ steps } = JSON.parse(stdout) as { steps: readonly PrintedStep[] });
     } catch (error) {
-      blame(`${verb(turn)} --json ends with ${code} and no JSON: ${errorText(error)}\n${stdout}${stderr}`);
+      blame(`${verb(turn)} --json exited with code ${code} and printed no JSON: ${errorText(error)}\n${stdout}${stderr}`);
       break;
     }
     tell(`${verb(turn)}: ${steps.map(({ title }) => title).join('; ') || 'nothing to do'}${steps[0]?.why ? ` (${steps[0].why})` : ''}`);
@@ -112,6 +112,6 @@ export async function followAdvice(world: World, { duties, verb, say }: FollowOp
     if (!acted) return { told, violations };
     await delay(SETTLE_MS);
   }
-  if (violations.length === 0) blame(`${MOST_TURNS} answers later, there is still something to do`);
+  if (violations.length === 0) blame(`there is still something to do after ${MOST_TURNS} rounds of advice`);
   return { told, violations };
 }

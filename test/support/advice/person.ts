@@ -1,4 +1,4 @@
-/** What a person does whose only knowledge of etcd is the text on the screen. */
+/** Simulates an operator who knows nothing about etcd except the text on the screen. */
 import { renameSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { environmentIn, initialClusterOf, joinFlags } from '../replacing.ts';
@@ -18,10 +18,10 @@ export interface PrintedStep {
 
 type Hand = (world: World, step: PrintedStep, match: RegExpExecArray) => Promise<void>;
 
-/** Advice for a case that the person knows not to be theirs. */
+/** Matches conditional advice that the operator knows does not apply. */
 const NOT_NOW = /^(?:only if|or )/;
 
-/** For a flag or a variable of etcd. The other form of it says the same. */
+/** Matches an etcd flag or the equivalent environment variable. */
 const SETTING = /^(?:--[a-z-]+=|ETCD_)/;
 
 const HANDS: readonly (readonly [pattern: RegExp, duty: Duty | undefined, hand: Hand])[] = [
@@ -30,7 +30,7 @@ const HANDS: readonly (readonly [pattern: RegExp, duty: Duty | undefined, hand: 
     /^these are the new settings/,
     undefined,
     async ({ flags }, { commands }) => {
-      // etcd takes the last one.
+      // etcd uses the last occurrence of a flag.
       flags.push(...commands.filter((line) => line.startsWith('--')));
     },
   ],
@@ -43,7 +43,7 @@ const HANDS: readonly (readonly [pattern: RegExp, duty: Duty | undefined, hand: 
     },
   ],
   [
-    /^stop the etcd of (\S+), and move its data directory/,
+    /^stop etcd on (\S+) and rename its data directory/,
     'move-data',
     async ({ cluster }, _step, [, name]) => {
       const member = cluster.members.find((one) => one.name === name)!;
@@ -60,22 +60,23 @@ const HANDS: readonly (readonly [pattern: RegExp, duty: Duty | undefined, hand: 
       await cluster.etcdctl(['del', '--prefix', '/quota/']);
     },
   ],
-  [/^only if a majority of the members is lost/, 'restore', (world, { commands: [line = ''] }) => restoreByPlan(world, line)],
+  [/^only if a majority of the members is permanently lost/, 'restore', (world, { commands: [line = ''] }) => restoreByPlan(world, line)],
   [/certificate|\.crt\b/, 'renew-certificate', async (world) => world.certify()],
-  [/endpoint|\bvoters?\b/, 'correct-endpoints', async (world) => world.configure({})],
+  // The step that offers to remove a learner also mentions a voter, but is not about endpoints.
+  [/endpoint|(?<!should not become a )\bvoters?\b/, 'correct-endpoints', async (world) => world.configure({})],
 ];
 
 export type Decided = { readonly kind: 'done'; readonly duty: Duty | undefined } | { readonly kind: 'not-now' | 'unknown' };
 
-/** The person has to do or decide something, and cannot just paste commands. */
+/** Whether the operator has to do or decide something, rather than just paste commands. */
 export function isForPerson({ decision, commands }: PrintedStep): boolean {
-  // Also true without any command.
+  // This is also true if there are no commands.
   return decision || commands.every((line) => SETTING.test(line));
 }
 
-/** Does what the step asks, if a person can. */
+/** Performs the step manually, if an operator can. */
 export async function decide(world: World, step: PrintedStep): Promise<Decided> {
-  const isLost = world.lost.size > 1 && step.title.includes('majority of the members is lost');
+  const isLost = world.lost.size > 1 && step.title.includes('majority of the members is permanently lost');
   if (NOT_NOW.test(step.title) && !isLost) return { kind: 'not-now' };
   for (const [pattern, duty, hand] of HANDS) {
     const match = pattern.exec(step.title);
@@ -86,7 +87,7 @@ export async function decide(world: World, step: PrintedStep): Promise<Decided> 
   return { kind: 'unknown' };
 }
 
-/** `member replace` waits until a person has moved the data, and then until the etcd was started with the settings that it prints. */
+/** `member replace` waits for an operator to move the data, and then to start etcd with the settings that it prints. */
 export function helper(world: World): { readonly see: (text: string) => void; readonly done: () => Promise<unknown> } {
   const { cluster, flags } = world;
   let [moving, starting]: (Promise<unknown> | undefined)[] = [];

@@ -1,4 +1,4 @@
-/** One round: some disasters, the advice for them, and what has become of the cluster. */
+/** Runs one round: causes disasters, follows the advice, and checks the final state of the cluster. */
 import type { Random } from '../random.ts';
 import type { Disaster } from './disaster.ts';
 import { DISASTERS } from './disasters/all.ts';
@@ -6,7 +6,7 @@ import { followAdvice, type Story } from './follow.ts';
 import { unhealed } from './invariants.ts';
 import { createWorld } from './world.ts';
 
-/** One or two that can happen together. */
+/** Chooses one disaster, or two that can be combined. */
 export function chooseDisasters(random: Random): readonly Disaster[] {
   const first = DISASTERS[random.below(DISASTERS.length)]!;
   const second = DISASTERS[random.below(DISASTERS.length)]!;

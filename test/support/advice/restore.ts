@@ -1,9 +1,9 @@
-/** Follows the printed plan of a restore, as a person does who got new machines with the old addresses. */
+/** Follows a printed restore plan, like an operator who has new hosts with the old addresses. */
 import { join } from 'node:path';
 import { type PrintedPlan, shellWith } from '../followed-plan.ts';
 import type { World } from './world.ts';
 
-/** Other clients than those of the driver do not exist, and old directories stay for some days. */
+/** The driver's clients are the only ones, and old directories are kept for a few days. */
 const NOT_HERE = new Set(['stop-clients', 'start-clients', 'restart-caches', 'clean-up']);
 
 /** @param line the command that prints the plan */
@@ -17,7 +17,7 @@ export async function restoreByPlan({ cluster, folder, flags }: World, line: str
       const named = name === 'start-etcd' ? /--name[= ](\S+)/.exec(command)?.[1] : undefined;
       const member = cluster.members.find((one) => one.name === named);
       if (member === undefined) await paste(command);
-      // Together they are healthy, not alone.
+      // The members only become healthy together, so do not wait for each one.
       else await member.restart({ flags: [...(command.match(/--initial-cluster\S*/g) ?? []), '--unsafe-no-fsync', ...flags], wait: false });
     }
   }

@@ -1,6 +1,6 @@
 /**
- * What the driver of advice works with: three members of etcd, each on a machine of its own as far as a shell can tell, a folder
- * for backups, and a configuration. `systemctl` and `journalctl` on a machine act on its member.
+ * The environment of the advice driver: three etcd members, a backup directory and a configuration. To a shell, each
+ * member appears to have its own host, where `systemctl` and `journalctl` act on that member.
  */
 import { spawn } from 'node:child_process';
 import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -16,7 +16,7 @@ import { COMPILED, startWarden, WARDEN } from '../run-warden.ts';
 import { guardProcess, removeFolder, temporaryFolder } from '../watchdog.ts';
 import { startClient, type WritingClient } from './client.ts';
 
-/** A backup, a defragmentation and a replacement on a busy machine. */
+/** Long enough for a backup, a defragmentation and a replacement on a busy host. */
 const PATIENCE_MS = 180_000;
 const KEPT_KEYS = 200;
 export const KEPT = '/kept/';
@@ -38,20 +38,23 @@ export interface World extends AsyncDisposable {
   readonly configFile: string;
   /** Members that a disaster has harmed. All others are healthy, so no advice may stop, replace or remove them. */
   readonly harmed: Set<Member>;
-  /** Those whose machine and disk never come back. */
+  /** Members whose host and disk are permanently lost. */
   readonly lost: Set<Member>;
   readonly client: WritingClient;
-  /** Flags with which each etcd runs, besides those of its cluster. */
+  /** Flags that every etcd runs with, in addition to the cluster flags. */
   readonly flags: string[];
-  /** Acknowledged keys that begin with {@link KEPT}. */
+  /** The number of acknowledged keys with the prefix {@link KEPT}. */
   readonly keptKeys: number;
-  /** Writes the configuration again. Default: the endpoints of all members, which run on systemd. */
+  /** Rewrites the configuration. By default it lists all member endpoints and the systemd platform. */
   configure(changes: Configured): void;
-  /** Replaces the certificate with which etcd-warden reaches the members; with `tls` only. */
+  /** Replaces the etcd-warden client certificate. Requires `tls`. */
   certify(notAfter?: Date): void;
-  /** Starts the daemon, which ends with the world. */
+  /** Starts the daemon, which is stopped when the world is disposed. */
   startDaemon(): void;
-  /** @param member whose machine it is; undefined = a machine without etcd @param onOutput gets all output so far */
+  /**
+   * @param member the member on whose host the command runs; undefined for a host without etcd
+   * @param onOutput receives all output so far
+   */
   shell(line: string, member?: Member, onOutput?: (text: string) => void): Promise<Ran>;
 }
 
@@ -115,7 +118,7 @@ export async function createWorld({ tls = false, quotaMib = 24 } = {}): Promise<
       cwd: folder,
       env: { PATH: path, HOME: folder, TZ: 'UTC', NODE_COMPILE_CACHE: COMPILED },
       stdio: ['ignore', 'pipe', 'pipe'],
-      // A group of its own, so that all commands of a pipe end together.
+      // Use a separate process group, so that all commands of a pipeline can be killed together.
       detached: true,
     });
     guardProcess(child);

@@ -1,4 +1,4 @@
-/** Prepares containers: with a root folder that has only what the image and the pod give them, and as the user that the pod names. */
+/** Prepares containers. Each runs as the user that the pod specifies, in a root directory with only what the image and the pod provide. */
 import { chmodSync, existsSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { command as shellLine, quote } from '../../../src/quote.ts';
@@ -9,15 +9,15 @@ import type { ContainerSpec, Objects, Pod } from './types.ts';
 
 export interface Container {
   readonly name: string;
-  /** Runs what follows in the container. */
+  /** The command prefix that runs a command in the container. */
   readonly enter: readonly string[];
-  /** Its first process. */
+  /** The command of the container's first process. */
   readonly command: readonly string[];
 }
 
 export interface Surroundings {
   readonly sandbox: Sandbox;
-  /** Of this container, for files that only the test sees. */
+  /** This container's directory for files that only the test sees. */
   readonly folder: string;
   readonly hosts: string;
   readonly volumes: ReadonlyMap<string, string>;
@@ -26,7 +26,7 @@ export interface Surroundings {
 
 const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
-/** In a mount namespace of the container. The two flags may not be dropped where a normal user runs this. */
+/** Runs in the container's mount namespace. An unprivileged user may not drop nosuid and nodev. */
 const SETTING_UP = `
 lock() { mount -o remount,bind,ro,nosuid,nodev "$1"; }
 put() {
@@ -44,7 +44,7 @@ export async function prepareContainer(
   { sandbox, folder, hosts, volumes, objects }: Surroundings,
 ): Promise<Container> {
   const hostname = pod.spec.hostname ?? pod.metadata.name;
-  // A container engine gives a user without an entry in /etc/passwd this home.
+  // Container engines use this home directory for a user without an entry in /etc/passwd.
   const variables = { PATH, HOME: '/', HOSTNAME: hostname, ...(await environmentOf(spec, pod, sandbox.ip, objects)) };
   const { runAsUser = image.user, runAsGroup, fsGroup, supplementalGroups = [], readOnlyRootFilesystem } = securityOf(pod, spec);
   const group = runAsGroup ?? (runAsUser === image.user ? image.user : 0);
@@ -58,7 +58,7 @@ export async function prepareContainer(
   chmodSync(message, 0o666);
   const mounts = (spec.volumeMounts ?? []).flatMap(({ name, mountPath, subPath = '', readOnly = false }) => {
     const volume = volumes.get(name);
-    if (volume === undefined) throw new Error(`the container ${spec.name} mounts ${name}, which is no volume of ${pod.metadata.name}`);
+    if (volume === undefined) throw new Error(`the container ${spec.name} mounts ${name}, which is not a volume of ${pod.metadata.name}`);
     const source = join(volume, subPath);
     if (!existsSync(source)) {
       mkdirSync(source, { recursive: true });
@@ -73,7 +73,7 @@ export async function prepareContainer(
     shellLine('put', message, '/dev/termination-log'),
     ...mounts,
     ...(readOnlyRootFilesystem === true ? ['lock "$root"'] : []),
-    // The PATH of the container counts only inside of it.
+    // The container's PATH applies only inside the container.
     'unshare=$(command -v unshare)',
     `exec env -i ${shellLine(...Object.entries(variables).map(([name, value]) => `${name}=${value}`))} \\`,
     `  "$unshare" --root="$root" ${shellLine(`--wd=${spec.workingDir ?? image.workdir}`, CHROOT, '--skip-chdir', ...identity, '/')} "$@"`,
@@ -89,7 +89,7 @@ export async function prepareContainer(
   };
 }
 
-/** What a container says of itself counts more than what its pod says. */
+/** The container's security context overrides the pod's. */
 function securityOf({ spec }: Pod, container: ContainerSpec): NonNullable<Pod['spec']['securityContext']> {
   return { ...spec.securityContext, ...container.securityContext };
 }

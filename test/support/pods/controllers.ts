@@ -1,4 +1,4 @@
-/** The controllers of Kubernetes for StatefulSets and Jobs, as far as plans of restores need them. */
+/** Simulates the Kubernetes StatefulSet and Job controllers, to the extent that restore plans need them. */
 import { podsOf, type Namespace } from './namespace.ts';
 import type { Metadata, Pod, PodSpec } from './types.ts';
 
@@ -47,7 +47,10 @@ interface NewPod {
   readonly spec: PodSpec & { readonly nodeName: string };
 }
 
-/** One round. @param removeClaim called when a StatefulSet gives up the disk of a pod */
+/**
+ * Runs one reconciliation pass.
+ * @param removeClaim called when a StatefulSet releases a pod's PVC
+ */
 export async function control(namespace: Namespace, pods: readonly Pod[], removeClaim: (name: string) => void): Promise<void> {
   const sets = await namespace.list<StatefulSet>('statefulsets');
   const jobs = await namespace.list<Job>('jobs');
@@ -93,7 +96,7 @@ function claimsOf({ spec }: StatefulSet, pod: string): readonly { readonly volum
   return (spec.volumeClaimTemplates ?? []).map(({ metadata: { name } }) => ({ volume: name, claim: `${name}-${pod}` }));
 }
 
-/** With a name, a host name and disks of its own. */
+/** Builds a pod with its own name, hostname and PVCs. */
 export function podOfSet(set: StatefulSet, name: string): NewPod {
   const { template, serviceName } = set.spec;
   const claims = claimsOf(set, name);
@@ -105,7 +108,7 @@ export function podOfSet(set: StatefulSet, name: string): NewPod {
   return { ...pod, metadata: { ...pod.metadata, labels: { ...pod.metadata.labels, 'statefulset.kubernetes.io/pod-name': name } } };
 }
 
-/** No scheduler runs: the pod has its node from the start. */
+/** No scheduler runs, so the pod is created with its node assigned. */
 function podOf(owner: Job | StatefulSet, apiVersion: string, kind: string, name: string, spec: PodSpec): NewPod {
   const { metadata, spec: own } = owner;
   const ownerReferences = [{ apiVersion, kind, name: metadata.name, uid: metadata.uid, controller: true }];
@@ -131,7 +134,7 @@ function exitCodeOf({ status }: Pod): number | undefined {
   return status?.containerStatuses?.map(({ state }) => state.terminated?.exitCode).find((code) => code !== undefined && code !== 0);
 }
 
-/** `again`: a new pod tries what those before did not manage. A real cluster waits longer each time. */
+/** `again` means that a new pod retries the Job. A real cluster would back off between attempts. */
 export function judge({ spec }: Pick<Job, 'spec'>, exitCodes: readonly number[]): 'again' | 'complete' | 'failed' {
   const last = exitCodes.at(-1);
   if (last === undefined) return 'again';
@@ -143,7 +146,7 @@ export function judge({ spec }: Pick<Job, 'spec'>, exitCodes: readonly number[])
   return isFinal === true || exitCodes.length > spec.backoffLimit ? 'failed' : 'again';
 }
 
-/** The API server wants the reason of an end beside the end. */
+/** The API server requires the reason condition alongside the terminal condition. */
 function statusOf({ status }: Job, verdict: 'complete' | 'failed', now: string): object {
   const isComplete = verdict === 'complete';
   const conditions = (isComplete ? ['SuccessCriteriaMet', 'Complete'] : ['FailureTarget', 'Failed']).map((type) => ({

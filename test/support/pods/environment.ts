@@ -1,9 +1,9 @@
-/** The environment of a container, and its command, as the kubelet makes them. */
+/** Builds a container's environment and command as the kubelet does. */
 import type { ContainerSpec, Objects, Pod, Service, Variable } from './types.ts';
 
 /**
- * `$(NAME)` becomes the value of a variable. `$$` stands for one `$`, so `$$(NAME)` stays as it is but for that, and so does the name of an unknown
- * variable.
+ * Replaces `$(NAME)` with the value of the environment variable. `$$` becomes `$`, so `$$(NAME)` is not expanded.
+ * Unknown names are left unchanged.
  */
 export function expand(text: string, variables: Readonly<Record<string, string>>): string {
   return text.replaceAll(/\$(?:\$|\(([^)]*)\))/g, (found, name: string | undefined) => {
@@ -12,7 +12,7 @@ export function expand(text: string, variables: Readonly<Record<string, string>>
   });
 }
 
-/** In the order in which they override each other: Services, `envFrom`, `env`. A variable can use those before it. */
+/** Later sources override earlier ones: Services, `envFrom`, `env`. A variable can refer to earlier variables. */
 export async function environmentOf(
   { env = [], envFrom = [] }: Pick<ContainerSpec, 'env' | 'envFrom'>,
   pod: Pod,
@@ -24,7 +24,7 @@ export async function environmentOf(
   for (const { prefix = '', configMapRef, secretRef } of envFrom) {
     const { name, optional = false } = configMapRef ?? secretRef!;
     const keys = await (configMapRef === undefined ? objects.secret(name) : objects.configMap(name));
-    if (keys === undefined && !optional) throw new Error(`${name}, of which the variables come, does not exist`);
+    if (keys === undefined && !optional) throw new Error(`the envFrom source ${name} does not exist`);
     for (const [key, value] of Object.entries(keys ?? {})) variables[prefix + key] = value.toString();
   }
   for (const variable of env) {
@@ -39,7 +39,7 @@ async function valueOf({ name, value = '', valueFrom }: Variable, pod: Pod, podI
   const { fieldRef, configMapKeyRef, secretKeyRef } = valueFrom;
   if (fieldRef !== undefined) return fieldOf(fieldRef.fieldPath, pod, podIp);
   const wanted = configMapKeyRef ?? secretKeyRef;
-  if (wanted === undefined) throw new Error(`the test cannot give ${name} its value: ${JSON.stringify(valueFrom)}`);
+  if (wanted === undefined) throw new Error(`the test cannot resolve the value of ${name}: ${JSON.stringify(valueFrom)}`);
   const keys = await (configMapKeyRef === undefined ? objects.secret(wanted.name) : objects.configMap(wanted.name));
   const found = keys?.[wanted.key];
   if (found === undefined && wanted.optional !== true) throw new Error(`${wanted.name} has no key ${wanted.key} for ${name}`);
@@ -55,11 +55,11 @@ function fieldOf(path: string, { metadata }: Pod, podIp: string): string {
     'status.podIPs': podIp,
   };
   const value = fields[path];
-  if (value === undefined) throw new Error(`the test does not know the field ${path} of a pod`);
+  if (value === undefined) throw new Error(`the test does not support the pod field ${path}`);
   return value;
 }
 
-/** Each Service with an address is described by variables, unless the pod wants none. */
+/** Returns the environment variables that each Service with a cluster IP adds, unless the pod disables service links. */
 function linksOf({ metadata, spec: { clusterIP = 'None', ports } }: Service): Record<string, string> {
   if (clusterIP === 'None') return {};
   const name = variableName(metadata.name);

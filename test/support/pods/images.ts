@@ -1,4 +1,4 @@
-/** What the containers of the tests have in their root folder, by the name of their image. */
+/** Provides the root directory of test containers, by image name. */
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -11,16 +11,16 @@ export interface Image {
   readonly entrypoint: readonly string[];
   readonly cmd: readonly string[];
   readonly workdir: string;
-  /** Also its group. */
+  /** The user ID, which is also the group ID. */
   readonly user: number;
 }
 
-/** Changes to the user of the pod inside the root folder, where no other program could. */
+/** Switches to the pod's user inside the root directory, where no other binary could do so. */
 export const CHROOT = '/.chroot';
 
 const DOCKERFILE = join(import.meta.dirname, '../../../Dockerfile');
 
-/** The image of etcd-warden holds the program under test. All others are taken for images of etcd, and hold nothing else. */
+/** The etcd-warden image contains the code under test. Any other image is assumed to be an etcd image and contains only etcd. */
 export function imageOf(name: string, folder: string, minor: EtcdMinor): Image {
   const isWarden = /(^|\/)etcd-warden(:|@|$)/.test(name);
   const root = join(folder, isWarden ? 'etcd-warden' : 'etcd');
@@ -33,7 +33,7 @@ function fill(root: string, isWarden: boolean, minor: EtcdMinor): void {
   const chroot = execFileSync('sh', ['-c', 'PATH="$PATH:/usr/sbin:/sbin" command -v chroot'], { encoding: 'utf8' }).trim();
   mkdirSync(join(root, 'etc'), { recursive: true });
   cpSync(chroot, join(root, CHROOT), { dereference: true });
-  // Unknown names do not exist: there is no server that could be asked.
+  // There is no DNS server, so unknown names must fail to resolve.
   writeFileSync(join(root, 'etc/nsswitch.conf'), 'hosts: files\n');
   if (isWarden) {
     addNode(root);

@@ -1,9 +1,12 @@
-/** The `kubectl` of the tests. The real one does all but `exec` and `logs`: these need a kubelet, and read what the test writes for each pod. */
+/**
+ * A `kubectl` wrapper for tests. The real kubectl handles everything except `exec` and `logs`, which need a kubelet and
+ * instead read the files that the test writes for each pod.
+ */
 import { quote } from '../../../src/quote.ts';
 
 /**
- * In `shown`, each pod has a folder with `default` (a container), `CONTAINER.log` and `CONTAINER.exec` (a command line). A link `KIND-NAME` leads from a Job or a
- * StatefulSet to its newest pod.
+ * In `shown`, each pod has a directory with `default` (a container name), `CONTAINER.log` and `CONTAINER.exec` (a
+ * command line). A symlink `KIND-NAME` points from a Job or StatefulSet to its newest pod.
  */
 export function kubectlScript(real: string, shown: string): string {
   return `#!/bin/sh

@@ -1,4 +1,4 @@
-/** Runs the pods that the API server has, and says there how they are. */
+/** Runs the pods that the API server lists and reports their status to it. */
 import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { command } from '../../../src/quote.ts';
@@ -8,9 +8,12 @@ import { startPod, type Node, type RunningPod } from './pod.ts';
 import type { Objects, Pod, Service } from './types.ts';
 
 export interface Kubelet {
-  /** One round: ends pods that are deleted, starts new ones. @param pods all that the API server has */
+  /**
+   * Runs one pass: stops deleted pods and starts new ones.
+   * @param pods all pods that the API server lists
+   */
   sync(pods: readonly Pod[]): Promise<void>;
-  /** What all containers have printed, the last ones last. */
+  /** Returns the output of all containers, most recent last. */
   output(): string;
   stop(): Promise<void>;
 }
@@ -21,7 +24,7 @@ interface Known {
   phase: string;
 }
 
-/** @param shown the folder from which the `kubectl` of the tests reads logs and enters containers */
+/** @param shown the directory that the test `kubectl` uses for logs and exec */
 export function startKubelet(node: Node, namespace: Namespace, shown: string): Kubelet {
   const known = new Map<string, Known>();
   const addresses = new Map<string, { readonly pod: Pod; readonly ip: string }>();
@@ -29,7 +32,7 @@ export function startKubelet(node: Node, namespace: Namespace, shown: string): K
 
   async function sync(pods: readonly Pod[]): Promise<void> {
     const isThere = (pod: Pod): boolean => pods.some(({ metadata }) => metadata.uid === pod.metadata.uid);
-    // Deleted by force, a pod is gone from the API server before its containers end.
+    // A force-deleted pod disappears from the API server before its containers stop.
     const forced = [...known.values()].map(({ pod }) => pod).filter((pod) => !isThere(pod));
     const deleted = pods.filter(({ metadata }) => metadata.deletionTimestamp !== undefined);
     await Promise.all([...forced, ...deleted].map(end));

@@ -1,6 +1,6 @@
 import type { Pod, Service } from './types.ts';
 
-/** As the DNS server of a cluster knows a pod: below its headless Service, and as one of those behind any Service. */
+/** Returns a pod's cluster DNS names: its own under its headless Service, and that of every Service that selects it. */
 export function namesOf({ metadata, spec }: Pick<Pod, 'metadata' | 'spec'>, services: readonly Service[]): readonly string[] {
   const selected = services.filter(({ spec: { selector } }) => {
     const wanted = Object.entries(selector ?? {});

@@ -15,10 +15,10 @@ type Resource = keyof typeof PATHS;
 export interface Namespace {
   list<T>(resource: Resource): Promise<readonly T[]>;
   create(resource: Resource, object: object): Promise<void>;
-  /** @param graceSeconds 0: at once, as the kubelet does when all containers have ended */
+  /** @param graceSeconds 0 deletes immediately, as the kubelet does once all containers have exited */
   remove(resource: Resource, name: string, graceSeconds?: number): Promise<void>;
   setStatus(resource: Resource, name: string, status: object): Promise<void>;
-  /** What containers get from it. */
+  /** Returns the objects that containers depend on. */
   objects(): Promise<Objects>;
 }
 
@@ -44,7 +44,7 @@ export function namespaceOf(server: Apiserver, name: string): Namespace {
     },
     async remove(resource, object, graceSeconds) {
       const answer = await server.delete(pathOf(resource, object), JSON.stringify({ gracePeriodSeconds: graceSeconds }));
-      // A person may have deleted it too.
+      // An operator may have deleted it already.
       if (answer.status !== 404) accepted(answer);
     },
     async setStatus(resource, object, status) {
@@ -60,11 +60,11 @@ export function namespaceOf(server: Apiserver, name: string): Namespace {
 }
 
 function accepted<T>({ status, body }: Answer<T>): T {
-  if (status >= 400) throw new Error(`the API server refuses with ${status}: ${JSON.stringify(body)}`);
+  if (status >= 400) throw new Error(`the API server responded with ${status}: ${JSON.stringify(body)}`);
   return body;
 }
 
-/** Those that a StatefulSet or a Job has made. */
+/** Returns the pods that a StatefulSet or Job owns. */
 export function podsOf({ metadata }: { readonly metadata: { readonly uid?: string } }, pods: readonly Pod[]): readonly Pod[] {
   return pods.filter((pod) => pod.metadata.ownerReferences?.some(({ uid }) => uid === metadata.uid));
 }

@@ -1,6 +1,6 @@
 /**
- * A network for pods that leads nowhere else. Each pod has namespaces of its own (network, host name, processes) behind a bridge, as on a node.
- * Names are found in one /etc/hosts, which lists only pods that exist.
+ * An isolated pod network. As on a node, each pod has its own network, UTS and PID namespaces behind a bridge. Names
+ * resolve through one /etc/hosts, which lists only existing pods.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,29 +9,32 @@ import { run, startProcess, until, type Running } from '../processes.ts';
 
 export const IS_ROOT = process.getuid?.() === 0;
 
-/** Of the node, in the network of the pods. */
+/** The node's address in the pod network. */
 export const NODE_IP = '10.244.0.1';
 
 export interface Sandbox {
   readonly ip: string;
-  /** Runs what follows in the namespaces of the pod. */
+  /** The command prefix that runs a command in the pod's namespaces. */
   readonly enter: readonly string[];
-  /** Ends all processes in it. */
+  /** Kills all processes in the sandbox. */
   stop(): Promise<void>;
 }
 
 export interface PodNetwork {
-  /** For all pods as /etc/hosts. */
+  /** The file that all pods mount as /etc/hosts. */
   readonly hosts: string;
-  /** Runs what follows on the node. */
+  /** The command prefix that runs a command on the node. */
   readonly enter: readonly string[];
   addPod(hostname: string): Promise<Sandbox>;
-  /** Replaces the names. @param names those of each address */
+  /**
+   * Replaces all host names.
+   * @param names the names of each address
+   */
   publish(names: ReadonlyMap<string, readonly string[]>): void;
   stop(): Promise<void>;
 }
 
-/** The first process says that its namespaces exist, then only keeps them. */
+/** The first process reports that its namespaces exist, and then only keeps them alive. */
 const PAUSE = 'hostname "$0"; echo ready; exec sleep infinity';
 
 export async function startNetwork(folder: string): Promise<PodNetwork> {
@@ -67,7 +70,7 @@ export async function startNetwork(folder: string): Promise<PodNetwork> {
 
   function publish(names: ReadonlyMap<string, readonly string[]>): void {
     const lines = [...names].map(([address, all]) => `${address} ${all.join(' ')}\n`);
-    // Written in place: the pods have mounted this very file.
+    // Write in place, because the pods have bind-mounted this file.
     writeFileSync(hosts, `127.0.0.1 localhost\n${lines.join('')}`);
   }
 

@@ -1,6 +1,6 @@
 /**
- * One node of a cluster: what the API server has is run in network namespaces, so that the commands of a plan do what they do in a cluster. Missing are
- * probes, a scheduler, and real disks.
+ * Simulates one Kubernetes node. It runs the API server's pods in network namespaces, so that a plan's commands behave
+ * as in a real cluster. It has no probes, scheduler or real disks.
  */
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -22,23 +22,23 @@ export interface PodNodeOptions {
   readonly server: Apiserver;
   readonly namespace: string;
   readonly minor: EtcdMinor;
-  /** Names of containers that only `kubectl exec` uses. They are not started, unless in the pod of a Job. */
+  /** The names of containers that only `kubectl exec` uses. They are started only in Job pods. */
   readonly idle?: readonly string[];
 }
 
 export interface PodNode extends AsyncDisposable {
-  /** Runs lines in a shell that has `kubectl` and `etcd-warden`. Returns what they print. */
+  /** Runs lines in a shell that has `kubectl` and `etcd-warden`, and returns their output. */
   paste(...lines: readonly string[]): Promise<string>;
   /** Starts a server on the node, which pods reach at `NODE_IP`. */
   serve(program: string, args: readonly string[], env: NodeJS.ProcessEnv): Running;
-  /** The folder of a claim. */
+  /** Returns the directory of a PVC. */
   claim(name: string): string;
-  /** What the containers have printed. */
+  /** Returns the output of the containers. */
   output(): string;
 }
 
 const EVERY_MS = 200;
-/** Far more than any step takes, since machines may be busy. */
+/** Far longer than any step takes, because the host may be busy. */
 const PATIENCE = '240s';
 
 export async function startNode({ server, namespace: name, minor, idle = [] }: PodNodeOptions): Promise<PodNode> {
@@ -68,14 +68,14 @@ export async function startNode({ server, namespace: name, minor, idle = [] }: P
     }
   }
   const working = work();
-  // Whatever is pasted next fails with this error.
+  // The next `paste` fails with this error.
   working.catch(() => undefined);
 
   return {
     async paste(...lines) {
       const env = { ...server.env, PATH: `${bin}:${process.env['PATH']}`, HOME: folder, STATE_DIRECTORY: join(folder, 'state') };
       try {
-        // Ends `kubectl` too, which may wait for an hour.
+        // `timeout` also kills `kubectl`, which may wait for an hour.
         const pasted = run('timeout', [PATIENCE, 'bash', '-e', '-o', 'pipefail', '-c', lines.join('\n')], { env, cwd: folder });
         return await Promise.race([pasted, working.then(() => pasted)]);
       } catch (error) {

@@ -1,4 +1,4 @@
-/** Runs one pod: its init containers one after the other, then all containers at once. */
+/** Runs one pod: its init containers in sequence, then all other containers concurrently. */
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { EtcdMinor } from '../../../tools/programs.ts';
@@ -11,13 +11,13 @@ import { provideVolumes } from './volumes.ts';
 
 export interface RunningPod {
   readonly ip: string;
-  /** By name, also those that are not started. */
+  /** All containers by name, including those that are not started. */
   readonly containers: ReadonlyMap<string, Container>;
-  /** What they have printed, by name. */
+  /** Returns the output of the named container. */
   output(container: string): string;
-  /** The exit code of the first container that failed, 0 if all have ended well, undefined while one runs. */
+  /** The exit code of the first container that failed, 0 if all succeeded, or undefined while any is running. */
   result(): number | undefined;
-  /** SIGTERM for each container, and SIGKILL after the grace period. */
+  /** Sends SIGTERM to each container, and SIGKILL after the grace period. */
   stop(graceMs?: number): Promise<void>;
 }
 
@@ -25,7 +25,7 @@ export interface Node {
   readonly folder: string;
   readonly network: PodNetwork;
   readonly minor: EtcdMinor;
-  /** Names of containers that only `kubectl exec` uses. They are not started, unless in the pod of a Job. */
+  /** The names of containers that only `kubectl exec` uses. They are started only in Job pods. */
   readonly idle: readonly string[];
 }
 
@@ -54,7 +54,8 @@ export async function startPod(
     for (const spec of pod.spec.initContainers ?? []) {
       const running = start(await prepare(spec));
       const { code } = await running.exited;
-      if (code !== 0) throw new Error(`the init container ${spec.name} of ${pod.metadata.name} ended with ${code}: ${running.output()}`);
+      if (code !== 0)
+        throw new Error(`the init container ${spec.name} of ${pod.metadata.name} exited with code ${code}: ${running.output()}`);
     }
     const containers = new Map<string, Container>();
     for (const spec of pod.spec.containers) containers.set(spec.name, await prepare(spec));
@@ -92,13 +93,13 @@ function running(sandbox: Sandbox, containers: ReadonlyMap<string, Container>, s
   };
 }
 
-/** `nsenter` waits for the container's first process, and hands no signal on. */
+/** `nsenter` waits for the container's first process, but does not forward signals. */
 function terminate(pid: number): void {
   try {
     const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ').filter(Boolean);
     for (const child of children) process.kill(Number(child), 'SIGTERM');
   } catch (error) {
-    // It has ended meanwhile.
+    // The process has already exited.
     if (!['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
   }
 }

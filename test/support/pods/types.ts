@@ -1,4 +1,4 @@
-/** Objects of Kubernetes, as far as pods are made of them here. */
+/** The parts of Kubernetes objects that are needed to run pods here. */
 
 export interface Metadata {
   readonly name: string;
@@ -27,7 +27,7 @@ export interface Variable {
   };
 }
 
-/** An object whose keys become variables or files. */
+/** An object whose keys become environment variables or files. */
 export interface Bag {
   readonly optional?: boolean;
 }
@@ -83,7 +83,7 @@ export interface PodSpec {
   readonly hostname?: string;
   readonly subdomain?: string;
   readonly enableServiceLinks?: boolean;
-  /** The API server fills it in. */
+  /** The API server sets the default. */
   readonly restartPolicy?: string;
   readonly terminationGracePeriodSeconds?: number;
   readonly initContainers?: readonly ContainerSpec[];
@@ -115,7 +115,7 @@ export interface Service {
   };
 }
 
-/** What the kubelet asks the API server for. */
+/** The objects that the kubelet fetches from the API server. */
 export interface Objects {
   readonly services: readonly Service[];
   /** The keys of a ConfigMap, or undefined if there is none. */

@@ -1,17 +1,17 @@
-/** The volumes of a pod: folders of the test, with the owner and the modes that the kubelet gives them. */
+/** Provides a pod's volumes as test directories, with the owner and modes that the kubelet would set. */
 import { chmodSync, existsSync, lchownSync, lstatSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { IS_ROOT } from './network.ts';
 import type { Files, Objects, Pod, Volume } from './types.ts';
 
 export interface VolumeFolders {
-  /** Those of claims outlive their pods. */
+  /** The parent of the PVC directories, which outlive their pods. */
   readonly claims: string;
-  /** Those of this pod. */
+  /** The parent of this pod's own volumes. */
   readonly own: string;
 }
 
-/** @returns the folder of each volume */
+/** @returns the directory of each volume */
 export async function provideVolumes(
   { spec: { volumes = [], securityContext = {} } }: Pod,
   { claims, own }: VolumeFolders,
@@ -26,7 +26,7 @@ export async function provideVolumes(
     else if (claim === undefined) await writeKeys(volume, folder, objects);
     folders.set(volume.name, folder);
     const { fsGroup, fsGroupChangePolicy } = securityContext;
-    // Without root, there is only one user, to whom everything belongs.
+    // Without root, there is only one user, who owns everything.
     if (fsGroup === undefined || !IS_ROOT) continue;
     if (fsGroupChangePolicy === 'OnRootMismatch' && isOfGroup(folder, fsGroup)) continue;
     giveToGroup(folder, fsGroup, claim !== undefined || volume.emptyDir !== undefined ? 0o660 : 0o440);
@@ -44,7 +44,7 @@ async function writeKeys({ name, configMap, secret, projected }: Volume, folder:
     const files: (Files & { readonly name: string }) | undefined = source.configMap ?? source.secret;
     if (files === undefined) throw new Error(`the test cannot provide all of the volume ${name}`);
     const keys = await (source.configMap === undefined ? objects.secret(files.name) : objects.configMap(files.name));
-    if (keys === undefined && files.optional !== true) throw new Error(`${files.name}, which the volume ${name} shows, does not exist`);
+    if (keys === undefined && files.optional !== true) throw new Error(`${files.name}, which the volume ${name} refers to, does not exist`);
     const shown = files.items ?? Object.keys(keys ?? {}).map((key) => ({ key, path: key }));
     for (const { key, path } of shown) {
       const value = keys?.[key];
@@ -56,13 +56,13 @@ async function writeKeys({ name, configMap, secret, projected }: Volume, folder:
   }
 }
 
-/** What `fsGroupChangePolicy: OnRootMismatch` looks at. */
+/** The check that `fsGroupChangePolicy: OnRootMismatch` performs. */
 function isOfGroup(folder: string, group: number): boolean {
   const { gid, mode } = lstatSync(folder);
   return gid === group && (mode & 0o2770) === 0o2770;
 }
 
-/** Owners stay. The group may use all files, and new ones belong to it. */
+/** Keeps the owners, gives the group access to all files, and makes new files inherit the group. */
 function giveToGroup(path: string, group: number, rights: number): void {
   const stat = lstatSync(path);
   lchownSync(path, stat.uid, group);

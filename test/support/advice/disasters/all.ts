@@ -14,7 +14,7 @@ import { quorumLost } from './quorum-lost.ts';
 import { restlessLeader } from './restless-leader.ts';
 import { wrongEndpoint } from './wrong-endpoint.ts';
 
-/** In this order they can happen together: a cluster without a quorum cannot be filled any more. */
+/** Disasters are combined in this order, because a cluster without quorum cannot be filled. */
 export const DISASTERS: readonly Disaster[] = [
   daemonRuns,
   restlessLeader,

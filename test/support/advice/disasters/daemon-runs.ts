@@ -1,9 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Disaster } from '../disaster.ts';
 
-/** No disaster by itself: the commands of a person and the daemon must not disturb each other. */
+/** This is not a disaster in itself: an operator's commands and the daemon must not interfere with each other. */
 export const daemonRuns: Disaster = {
-  name: 'a daemon works as well',
+  name: 'a daemon is also running',
   harms: 0,
   async make(world) {
     world.startDaemon();

@@ -2,7 +2,7 @@ import { BREAKS } from '../../replacing.ts';
 import { type Disaster, victim } from '../disaster.ts';
 
 export const damagedDatabase: Disaster = {
-  name: 'the database of a member is damaged',
+  name: "a member's database is damaged",
   harms: 1,
   duties: ['move-data'],
   make: (world, random) => BREAKS['its database is damaged']!(victim(world, random), world.cluster, world.folder),

@@ -1,7 +1,7 @@
 import type { Disaster } from '../disaster.ts';
 
 export const expiredCertificate: Disaster = {
-  name: 'the certificate of etcd-warden has expired',
+  name: 'the etcd-warden client certificate has expired',
   harms: 0,
   tls: true,
   alone: true,

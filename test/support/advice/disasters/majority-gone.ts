@@ -3,9 +3,9 @@ import { dirname, join } from 'node:path';
 import { until } from '../../processes.ts';
 import { type Disaster, victim } from '../disaster.ts';
 
-/** The last member has all that was acknowledged, and runs. The only backup is older. */
+/** The surviving member is running and has every acknowledged write. The only backup is older. */
 export const majorityGone: Disaster = {
-  name: 'the machines of two of three members are gone for good',
+  name: 'the hosts of two of three members are permanently lost',
   harms: 2,
   alone: true,
   duties: ['restore'],
@@ -14,12 +14,12 @@ export const majorityGone: Disaster = {
     world.configure({ restore: { platform: 'plain', dataDir: join(dirname(cluster.members[0]!.dataDir), '{member}') } });
     await world.shell(`etcd-warden backup --config ${world.configFile}`);
     const written = client.acknowledged.size;
-    await until(() => client.acknowledged.size > written, 'no write came after the backup');
+    await until(() => client.acknowledged.size > written, 'no write was acknowledged after the backup');
     await client.stop();
     const gone = [victim(world, random), victim(world, random)];
     const last = cluster.members.find((member) => !harmed.has(member))!;
     const { revision } = await (await cluster.leader()).status();
-    await until(async () => (await last.status()).revision >= revision, 'the last member does not catch up');
+    await until(async () => (await last.status()).revision >= revision, 'the surviving member did not catch up');
     for (const member of gone) {
       await member.kill('SIGKILL');
       rmSync(member.dataDir, { recursive: true });

@@ -1,7 +1,7 @@
 import { type Disaster, victim } from '../disaster.ts';
 
 export const memberFrozen: Disaster = {
-  name: 'a member stands still',
+  name: 'a member hangs',
   harms: 1,
   async make(world, random) {
     victim(world, random).pause();

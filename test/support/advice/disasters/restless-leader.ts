@@ -1,7 +1,7 @@
 import type { Disaster } from '../disaster.ts';
 
 export const restlessLeader: Disaster = {
-  name: 'the leadership moves again and again',
+  name: 'the leader changes repeatedly',
   harms: 0,
   async make({ cluster }) {
     for (let turn = 0; turn < 5; turn += 1) {

@@ -2,7 +2,7 @@ import { freePorts } from '../../ports.ts';
 import type { Disaster } from '../disaster.ts';
 
 export const wrongEndpoint: Disaster = {
-  name: 'nothing listens at the first endpoint of the configuration',
+  name: 'nothing listens on the first configured endpoint',
   harms: 0,
   duties: ['correct-endpoints'],
   async make(world) {
