@@ -1,4 +1,4 @@
-/** A job process for child.test.ts: the real side of the channel, with jobs that misbehave as their cluster's name says. */
+/** The job process for child.test.ts. It uses the real IPC code, and the cluster name selects how the job misbehaves. */
 import { spawn } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -57,7 +57,7 @@ serveJob(async (job, context) => {
     }
     case 'hangs': {
       const written = writeFile(join(context.config.stateDir, 'file'), 'x');
-      // A process that is stopped before it has begun to write does not hang.
+      // A process that is stopped before it starts writing would not hang.
       await delay(500);
       context.progress({ step: 'write' });
       return written;

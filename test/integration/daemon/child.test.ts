@@ -37,7 +37,7 @@ async function run(cluster: string, part: Partial<ChildOptions> = {}) {
 }
 
 describe('a job in a child process', () => {
-  test('reports progress, logs through the daemon and gives its result', async () => {
+  test('reports progress, logs through the daemon and returns its result', async () => {
     const { value, lines, progress } = await run('works');
     expect(progress).toEqual([{ step: 'stream', bytes: 1 }]);
     expect(lines).toEqual([
@@ -46,7 +46,7 @@ describe('a job in a child process', () => {
     expect(value).toMatchObject({ argv: [] });
   });
 
-  test('gets an allow-listed environment; credentials come over IPC and are not in what /proc shows; systemd stays with the daemon', async () => {
+  test('gets an allow-listed environment, with credentials over IPC instead of in /proc, and without the systemd variables', async () => {
     const environment = {
       PATH: process.env['PATH'],
       LANG: 'C',
@@ -67,7 +67,7 @@ describe('a job in a child process', () => {
     ).toEqual(['AWS_SECRET_ACCESS_KEY', 'HTTPS_PROXY', 'LANG', 'PATH']);
   });
 
-  test('the configuration arrives whole', async () => {
+  test('receives the complete configuration', async () => {
     const config = {
       clusters: {
         works: { password: 'x', backup: { stores: ['disk'], files: ['kubeadm'], filesStores: ['vault'] }, signing: { trusted: [] } },
@@ -77,28 +77,28 @@ describe('a job in a child process', () => {
     expect((value as { config: unknown }).config).toEqual(config);
   });
 
-  test('its error arrives with code, sentence and hint; a code that is not ours becomes `failed`', async () => {
+  test('reports its error with code, message and hint, and a foreign code becomes `failed`', async () => {
     expect((await run('fails')).error).toMatchObject({ code: 'snapshot-cut', message: 'the stream broke off', hint: 'try again' });
     expect((await run('breaks')).error).toMatchObject({ code: 'failed', message: 'plain' });
   });
 
-  test('it is told when others wait for it, before or while it runs, and ends by itself', async () => {
+  test('is notified when other jobs wait for it, before or while it runs, and finishes without being aborted', async () => {
     expect((await run('hurries', { hurry: AbortSignal.abort() })).value).toEqual({ aborted: false });
     const hurry = new AbortController();
     expect((await run('hurries', { hurry: hurry.signal, progress: () => hurry.abort() })).value).toEqual({ aborted: false });
   });
 
-  test('a crash is a failed job that names the signal, the exit code or the error', async () => {
+  test('fails after a crash with an error that names the signal, the exit code or the exception', async () => {
     expect((await run('killed')).error).toMatchObject({
       code: 'job-crashed',
-      message: 'the sweep job of killed ended by SIGKILL without a result',
+      message: 'the sweep job of killed terminated with SIGKILL without a result',
       hint: /out-of-memory killer/,
     });
     expect((await run('exits')).error).toMatchObject({ code: 'job-crashed', message: /exit code 7/ });
     expect((await run('throws-later')).error).toMatchObject({ code: 'job-crashed', message: /thrown too late to catch/ });
   });
 
-  test('running out of memory ends the job, not the daemon, and is called by its name', async () => {
+  test('fails with a hint when it runs out of memory, and the daemon survives', async () => {
     process.execArgv.push('--max-old-space-size=40');
     try {
       expect((await run('out-of-memory')).error).toMatchObject({
@@ -111,31 +111,34 @@ describe('a job in a child process', () => {
     }
   });
 
-  test('a job that gives no sign of life is ended', async () => {
-    expect((await run('silent', { stallMs: 1000 })).error).toMatchObject({ code: 'job-stalled', message: /no sign of progress for \d+ s/ });
+  test('is killed if it reports no progress', async () => {
+    expect((await run('silent', { stallMs: 1000 })).error).toMatchObject({
+      code: 'job-stalled',
+      message: /reported no progress for \d+ s/,
+    });
   });
 
-  test('told to stop, it cleans up and ends as interrupted', async () => {
+  test('cleans up and fails as interrupted when it is asked to stop', async () => {
     const stop = new AbortController();
     const { error, lines } = await run('stops', { signal: stop.signal, progress: () => stop.abort() });
     expect(error).toMatchObject({ code: 'interrupted' });
     expect(lines.map(({ message }) => message)).toEqual(['cleaning up']);
   });
 
-  test('a job that does not stop is ended with SIGTERM, then SIGKILL', async () => {
+  test('gets SIGTERM and then SIGKILL if it does not stop', async () => {
     const stop = new AbortController();
     const begin = performance.now();
     const { error } = await run('stubborn', { signal: stop.signal, progress: () => stop.abort(), stopMs: () => 200 });
     expect(error).toMatchObject({ code: 'interrupted' });
-    // It would go on for a minute.
+    // The job would otherwise run for a minute.
     expect(performance.now() - begin).toBeLessThan(30_000);
   });
 
-  test('a signal that is already aborted starts nothing', async () => {
+  test('does not start if its signal is already aborted', async () => {
     expect((await run('works', { signal: AbortSignal.abort() })).error).toMatchObject({ code: 'interrupted' });
   });
 
-  test('jobs that share a process have an end of their own, until one of them crashes it', async () => {
+  test('finishes independently of other jobs in a shared process, unless one of them crashes the process', async () => {
     const { logger, lines } = recordingLogger();
     const guest = (cluster: string, stop = new AbortController()): GuestOptions => ({
       job: job(cluster),
@@ -170,7 +173,7 @@ describe('a job in a child process', () => {
     expect(shared.isOpen).toBe(false);
   });
 
-  test('many at the same time cause no warning of Node', async () => {
+  test('causes no Node warning when many jobs run concurrently', async () => {
     const warnings: Error[] = [];
     const note = (warning: Error): void => void warnings.push(warning);
     process.on('warning', note);
@@ -183,18 +186,18 @@ describe('a job in a child process', () => {
     expect(warnings).toEqual([]);
   });
 
-  test('handles that a library left open do not keep a finished job', async () => {
+  test('finishes even if a library left handles open', async () => {
     expect((await run('lingers')).value).toBe('done');
   });
 
-  test('a program that it left running does not keep its place', async () => {
+  test('finishes even if it left a process running', async () => {
     const begin = performance.now();
     const { value } = await run('leaves-a-program');
     process.kill(value as number, 'SIGKILL');
     expect(performance.now() - begin).toBeLessThan(50_000);
   });
 
-  test('refuses to start for a daemon of another version, whose restart was forgotten', async () => {
+  test('refuses to start for a daemon of a different version that was not restarted after an upgrade', async () => {
     const child = fork(FIXTURE, [], { execArgv: [], stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
     const answer = once(child, 'message');
     child.send({ type: 'start', job: job('works'), configuration: '{}', environment: {} });
@@ -202,16 +205,16 @@ describe('a job in a child process', () => {
     await once(child, 'exit');
   });
 
-  test('a job whose daemon dies ends by itself, aborted', async () => {
+  test('aborts and exits when its daemon dies', async () => {
     const child: ChildProcess = fork(FIXTURE, [], { execArgv: [], stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
     child.send({ type: 'start', version, job: job('stops'), configuration: '{"clusters":{}}', environment: {} });
-    await once(child, 'message'); // progress: it runs
+    await once(child, 'message'); // The first progress event shows that the job is running.
     child.disconnect();
     const [code, signal] = (await once(child, 'exit')) as [number | null, string | null];
     expect({ code, signal }).not.toEqual({ code: 0, signal: null });
   });
 
-  test.skipIf(!canFreeze)('a process that waits for a disk is given up after some seconds, with the answer that it had', async () => {
+  test.skipIf(!canFreeze)('is abandoned after a timeout if it hangs on a disk, and a result that it already sent is kept', async () => {
     await using disk = await mountDisk();
     await disk.freeze();
     const configuration = JSON.stringify({ clusters: {}, stateDir: disk.path });
@@ -231,14 +234,14 @@ describe('a job in a child process', () => {
     );
     expect(stopped?.error).toMatchObject({ code: 'interrupted' });
     expect(answered?.value).toBe('done');
-    // They are still there, and end when the disk answers.
+    // The processes still exist, and exit when the disk responds.
     expect(pids.map(exists)).toEqual([true, true]);
     await disk.thaw();
     await until(
       () => !pids.some(exists),
-      () => 'the processes did not end',
+      () => 'the processes did not exit',
     );
-    // What a killed process had begun still happens.
+    // A write that a killed process had started still completes.
     expect(readdirSync(disk.path)).toContain('file');
   });
 });

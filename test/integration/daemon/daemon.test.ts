@@ -16,7 +16,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster[Symbol.asyncDispose]());
 
-/** A slot every second; one that comes while a run is not finished is skipped. Backups go into a folder of the test's own. */
+/** Schedules a backup every second into a temporary directory. A slot is skipped while the previous run is in progress. */
 function config(part: Record<string, unknown> = {}, backup: Record<string, unknown> = {}): Record<string, unknown> {
   return {
     clusters: {
@@ -44,7 +44,7 @@ describe('the daemon, with a real etcd', () => {
   beforeAll(() => (folder = temporaryFolder('daemon-test')));
   afterAll(() => removeFolder(folder));
 
-  test('backs up on schedule, prunes after each backup, becomes ready, and ends cleanly at SIGTERM', async () => {
+  test('backs up on schedule, prunes after each backup, becomes ready, and exits cleanly on SIGTERM', async () => {
     await using daemon = await startDaemon(config());
     await backups(daemon, 4);
     await until(
@@ -67,7 +67,7 @@ describe('the daemon, with a real etcd', () => {
     expect(listed.code).toBe(0);
   });
 
-  test('with its state folder thrown away, or full of rubbish, it starts and goes on (fault 26)', async () => {
+  test('starts and takes backups after its state directory was corrupted or deleted', async () => {
     const stateDir = join(folder, 'state');
     {
       await using daemon = await startDaemon(config({ stateDir }));
@@ -86,7 +86,7 @@ describe('the daemon, with a real etcd', () => {
     }
   });
 
-  test('fault 62: of two daemons exactly one takes the backups, the other says that it stands by and takes over in time', async () => {
+  test('only one of two daemons takes backups, while the standby logs its role and takes over in time', async () => {
     await using first = await startDaemon(config());
     await backups(first, 1);
     await using second = await startDaemon(config());
@@ -106,25 +106,28 @@ describe('the daemon, with a real etcd', () => {
     expect(new Set(slots).size).toBe(slots.length);
   });
 
-  test('SIGHUP takes over a good configuration and keeps the old one when the new is bad, saying all that is wrong', async () => {
+  test('SIGHUP applies a valid configuration, and logs the problems of an invalid one while keeping the old one', async () => {
     await using daemon = await startDaemon(config({}, { schedule: '0 0 1 1 *' }));
     await backups(daemon, 0);
     daemon.reload({ ...config(), clusters: { main: { endpoints: [], backupp: {} } } });
     await until(
-      () => Promise.resolve(daemon.output().includes('the old one stays in force')),
+      () => Promise.resolve(daemon.output().includes('the old one stays in effect')),
       () => daemon.output(),
     );
     expect(daemon.output()).toMatch(/backupp/);
-    // Metrics are made once a second at most.
-    await until(async () => (await daemon.metric('etcd_warden_config_reload_failed')) === 1, 'the failed reload is in no metric');
+    // Metrics are rendered at most once per second.
+    await until(async () => (await daemon.metric('etcd_warden_config_reload_failed')) === 1, 'the metrics do not show the failed reload');
     expect((await daemon.get('/healthz')).status).toBe(200);
     daemon.reload(config());
     await backups(daemon, 2);
-    await until(async () => (await daemon.metric('etcd_warden_config_reload_failed')) === 0, 'the good reload is in no metric');
+    await until(
+      async () => (await daemon.metric('etcd_warden_config_reload_failed')) === 0,
+      'the metrics do not show the successful reload',
+    );
     await daemon.stop();
   });
 
-  test('the API starts a backup with the token and shows how it ended; the token stands in no log and no process list', async () => {
+  test('the API starts a backup and reports its outcome, and the token appears in no log or process list', async () => {
     const token = 'a-long-and-random-token-of-this-test';
     const tokenFile = join(folder, 'token');
     writeFileSync(tokenFile, `${token}\n`, { mode: 0o600 });
@@ -137,7 +140,7 @@ describe('the daemon, with a real etcd', () => {
       return { status: answer.status, body: (await answer.json()) as Record<string, unknown> };
     };
     let started = await call('POST', '/clusters/main/backup');
-    // The probes answer a moment before the clusters are there.
+    // The probes respond shortly before the clusters are set up.
     for (; started.status === 503; started = await call('POST', '/clusters/main/backup'))
       expect(started.body).toMatchObject({ error: { code: 'starting' } });
     expect(started.status).toBe(202);
@@ -154,7 +157,7 @@ describe('the daemon, with a real etcd', () => {
     expect(daemon.output()).not.toContain(token);
   });
 
-  test('a cluster that is down fails its backups with the reason, is tried again, and ends nothing', async () => {
+  test('backups of a cluster that is down fail with a reason and are retried, and the daemon keeps running', async () => {
     const [port] = await freePorts(1);
     const down = {
       endpoints: [`http://127.0.0.1:${port}`],
@@ -174,7 +177,7 @@ describe('the daemon, with a real etcd', () => {
     await daemon.stop();
   });
 
-  test('a job killed from outside is a failed backup that is tried again, and the daemon lives', async () => {
+  test('a job that is killed externally fails the backup, which is retried, and the daemon survives', async () => {
     await using daemon = await startDaemon(config({}, { retries: 3, retryDelay: '1s' }));
     await until(
       () => {
@@ -189,7 +192,7 @@ describe('the daemon, with a real etcd', () => {
     await daemon.stop();
   });
 
-  test('a daemon killed with SIGKILL leaves no job behind it', async () => {
+  test('a daemon killed with SIGKILL leaves no job running', async () => {
     await using daemon = await startDaemon(config());
     let children: number[] = [];
     await until(
@@ -203,14 +206,14 @@ describe('the daemon, with a real etcd', () => {
     await daemon.done;
     await until(
       () => Promise.resolve(children.every((pid) => !alive(pid))),
-      () => `jobs ${children.join(', ')} still run`,
+      () => `jobs ${children.join(', ')} are still running`,
     );
     await endLease(cluster, LEADER, LOCK);
   });
 
-  test('fault 66: a daemon evicted in the middle of a backup leaves nothing visible, and the one that overlaps it takes the slot', async () => {
+  test('a daemon evicted during a backup leaves nothing visible, and its overlapping replacement takes the slot', async () => {
     rmSync(join(folder, 'store'), { recursive: true, force: true });
-    const slow = config({}, { maxRate: '5KiB' }); // 200 kB take forty seconds: longer than a pod is given, and than another daemon takes to start
+    const slow = config({}, { maxRate: '5KiB' }); // 200 kB take 40 s, which exceeds the grace period of a pod and the startup time of another daemon.
     const quick = config();
     await using leaving = await startDaemon(slow);
     await until(
@@ -228,7 +231,7 @@ describe('the daemon, with a real etcd', () => {
       ready: false,
       reasons: expect.arrayContaining([expect.objectContaining({ code: 'stopping' })]) as unknown,
     });
-    await new Promise((resolve) => setTimeout(resolve, 2_000)); // what is left of the pod's time, by the kubelet's clock and not ours
+    await new Promise((resolve) => setTimeout(resolve, 2_000)); // The kubelet, not the daemon, decides how much of the grace period remains.
     leaving.kill('SIGKILL');
     await leaving.done;
     const visible = existsSync(join(folder, 'store', 'main')) ? manifests() : [];
@@ -243,7 +246,7 @@ describe('the daemon, with a real etcd', () => {
     await coming.stop();
   });
 
-  test('a port that is taken, and an API open to the network, end the start with code and sentence', async () => {
+  test('fails to start with exit code 1 and an explanation if its port is in use', async () => {
     await using daemon = await startDaemon(config());
     const taken = join(folder, 'taken.yaml');
     writeFileSync(
@@ -252,7 +255,7 @@ describe('the daemon, with a real etcd', () => {
     );
     const second = await runWarden(['run', '--config', taken]);
     expect(second.code).toBe(1);
-    expect(second.stderr).toMatch(/http\.listen: cannot listen on .*: another process listens there/);
+    expect(second.stderr).toMatch(/http\.listen: cannot listen on .*: the address is already in use/);
     await daemon.stop();
   });
 });

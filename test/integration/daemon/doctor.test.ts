@@ -28,7 +28,7 @@ afterAll(async () => {
 const config = (): Record<string, unknown> => ({
   stateDir: join(folder, 'state'),
   api: { listen: api, tokenFile: join(folder, 'token') },
-  // Nothing else to do: each job is a process.
+  // All other work is disabled, because each job starts a process.
   clusters: {
     main: {
       endpoints: cluster.endpoints,
@@ -80,14 +80,14 @@ test('the daemon finds a large quota, a former cluster, and a new leader', async
   await using daemon = await startDaemon(config());
   await until(
     async () => (await daemon.metric('etcd_warden_etcd_leader_changes_total', { cluster: 'main' })) === 1,
-    () => `no change of the leader:\n${daemon.output()}`,
+    () => `no leader change:\n${daemon.output()}`,
     { timeoutMs: 120_000 },
   );
   expect(daemon.log()).toContainEqual(
     expect.objectContaining({ message: 'etcd has a new leader', before: leader.name, now: heir!.name, lastDay: 1 }),
   );
   const { stdout } = await runWarden(['status', '--config', daemon.configFile]);
-  expect(stdout).toContain(`leader ${heir!.name}, 1 change of leader in the last day`);
+  expect(stdout).toContain(`leader ${heir!.name}, 1 leader change in the last day`);
 });
 
 test('the page shows within seconds that a member died, and what to do', async () => {
@@ -96,8 +96,8 @@ test('the page shows within seconds that a member died, and what to do', async (
   const [follower] = await cluster.followers();
   await follower!.kill();
   await until(
-    async () => (await daemon.get('/')).body.includes(`start the etcd of ${follower!.name}`.slice(1)),
-    () => `the page does not tell what to do:\n${daemon.output()}`,
+    async () => (await daemon.get('/')).body.includes(`start etcd on ${follower!.name}`.slice(1)),
+    () => `the page does not show what to do:\n${daemon.output()}`,
     { everyMs: 1_000, timeoutMs: 30_000 },
   );
   await follower!.restart();

@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** The daemon rehearses restores on its schedule, tells what came of it, and leaves no etcd behind however it ends. */
+/** The daemon runs drills on schedule, reports their results, and leaves no etcd running, however it exits. */
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
@@ -37,7 +37,7 @@ function config(drill: Readonly<Record<string, unknown>>): WardenConfig {
   };
 }
 
-test('it rehearses on schedule, remembers over a restart, and is not ready when a restore would not hold what the backup promises', async () => {
+test('the daemon runs drills on schedule and is not ready after a failed drill, even after a restart', async () => {
   {
     await using daemon = await startDaemon(config({}));
     const count = (outcome: string): Promise<number | undefined> => daemon.metric('etcd_warden_drills_total', { outcome, store: 'disk' });
@@ -63,7 +63,7 @@ test('it rehearses on schedule, remembers over a restart, and is not ready when 
     writeFileSync(data, bytes);
     await until(
       async () => (await daemon.metric('etcd_warden_drill_failed')) === 1,
-      () => `the damage was not seen:\n${daemon.output()}`,
+      () => `the damage was not detected:\n${daemon.output()}`,
       { timeoutMs: 120_000 },
     );
     const ready = await daemon.get('/readyz');
@@ -73,11 +73,11 @@ test('it rehearses on schedule, remembers over a restart, and is not ready when 
   await using again = await startDaemon(config({ schedule: '0 0 1 1 *' }));
   await until(
     async () => (await again.get('/readyz')).body.includes('drill-failed'),
-    () => `it forgot:\n${again.output()}`,
+    () => `the failed drill was lost in the restart:\n${again.output()}`,
   );
 });
 
-test('fault 74: killed with -9 in the middle of a drill, neither daemon nor job leaves an etcd or a folder', async () => {
+test('a daemon killed with SIGKILL during a drill leaves no etcd process or directory behind', async () => {
   const slow = join(folder, 'slow');
   writeFileSync(slow, `#!/bin/sh\n[ "$1" = --version ] || sleep 5\nexec ${etcd} "$@"\n`, { mode: 0o755 });
   const parent = join(folder, 'state/drill');

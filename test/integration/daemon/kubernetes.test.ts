@@ -48,7 +48,7 @@ function podOf(file: string): PodSpec {
   return template.spec;
 }
 
-/** The configuration in the ConfigMap, loaded as the container would, with every file that the pod mounts in its place. */
+/** Loads the configuration from the ConfigMap as the container would, simulating every file that the pod mounts. */
 function configOf(file: string): ReturnType<typeof loadConfig>['config'] {
   const text = resources(file).find(({ kind }) => kind === 'ConfigMap')!.data!['config.yaml']!;
   const path = '/etc/etcd-warden/config.yaml';
@@ -89,7 +89,7 @@ describe.each(FILES)('deploy/kubernetes/%s', (file) => {
     }
   });
 
-  test('the spool is an emptyDir, and secrets come as read-only files, never as environment', () => {
+  test('the spool is an emptyDir, and secrets are read-only files, never environment variables', () => {
     const { stateDir } = configOf(file);
     const mount = warden.volumeMounts.find(({ mountPath }) => mountPath === stateDir)!;
     // Kubernetes evicts a pod whose emptyDir exceeds its limit, and that must not happen to etcd.
@@ -102,7 +102,7 @@ describe.each(FILES)('deploy/kubernetes/%s', (file) => {
     expect(warden.env).toEqual([{ name: 'CREDENTIALS_DIRECTORY', value: '/etc/secrets' }]);
   });
 
-  test('every volume that is mounted exists, and the configuration is the one of the same file', () => {
+  test('every mounted volume exists, and the pod uses the ConfigMap from the same file', () => {
     const claims = (resources(file).find(({ kind }) => kind === 'StatefulSet')?.spec['volumeClaimTemplates'] ?? []) as {
       metadata: { name: string };
     }[];
@@ -112,20 +112,20 @@ describe.each(FILES)('deploy/kubernetes/%s', (file) => {
     expect(pod.volumes.flatMap(({ configMap }) => configMap?.name ?? [])).toEqual([map.metadata.name]);
   });
 
-  test('the configuration in it loads without an error', () => {
+  test('its configuration loads without errors', () => {
     const config = configOf(file);
     expect(Object.keys(config.clusters)).toEqual(['main']);
     expect(config.stores['offsite']).toMatchObject({ type: 's3' });
     expect(config.clusters['main']?.backup.stores).toEqual(['offsite']);
   });
 
-  test('the pod is given longer to stop than the daemon gives its jobs', () => {
+  test('the grace period of the pod is longer than that of the daemon', () => {
     expect(pod.terminationGracePeriodSeconds * 1000).toBeGreaterThan(configOf(file).daemon.graceMs);
   });
 });
 
 describe('deploy/kubernetes', () => {
-  test('the CronJob takes one backup, never two at once, and a partial one counts as failed', () => {
+  test('the CronJob takes one backup, never two concurrently, and a partial backup counts as failed', () => {
     const job = resources('cronjob.yaml').find(({ kind }) => kind === 'CronJob')!;
     const pod = podOf('cronjob.yaml');
     expect(pod.containers[0]?.args?.[0]).toBe('backup');
@@ -133,13 +133,13 @@ describe('deploy/kubernetes', () => {
     expect(job.spec['concurrencyPolicy']).toBe('Forbid');
   });
 
-  test('the sidecars share the work: they are coordinated, and name the members as all of them see them', () => {
+  test('the sidecars use leader election, and endpoints that are valid from every pod', () => {
     const { clusters } = configOf('sidecar.yaml');
     expect(clusters['main']?.coordinate).toBe(true);
     for (const endpoint of clusters['main']?.endpoints ?? []) expect(endpoint).not.toMatch(/localhost|127\.|::1/);
   });
 
-  test("on etcd's volume, the sidecar keeps only recorded changes, with a small limit", () => {
+  test("the sidecar keeps only the change log on etcd's volume, with a small limit", () => {
     const pod = podOf('sidecar.yaml');
     const etcd = pod.containers.find(({ name }) => name === 'etcd')!;
     const warden = pod.containers.find(({ name }) => name === 'etcd-warden')!;

@@ -9,7 +9,7 @@ import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 
 const folder = temporaryFolder('log');
 
-/** No member, but a server that closes every connection: what the daemon says of that belongs to its log as well. */
+/** This server closes every connection instead of acting as a member. The resulting errors must also be logged as JSON. */
 const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
 await once(server, 'listening');
 const { port } = server.address() as AddressInfo;
@@ -26,13 +26,13 @@ const config = {
   stores: { disk: { type: 'local', path: join(folder, 'store') } },
 };
 
-test('with log.format json, every line of a daemon is JSON, from its first warning to its end', async () => {
+test('with log.format json, every line of a daemon is JSON, from its first warning until it exits', async () => {
   const preload = join(folder, 'preload.mjs');
   writeFileSync(preload, "setTimeout(() => process.emitWarning('of a library'), 2000).unref();");
   await using daemon = await startDaemon(config, { env: { NODE_OPTIONS: `--import=${preload}` } });
   daemon.reload(config);
   await until(
-    () => Promise.resolve(['the configuration is reloaded', 'of a library'].every((text) => daemon.output().includes(text))),
+    () => Promise.resolve(['the configuration was reloaded', 'of a library'].every((text) => daemon.output().includes(text))),
     () => daemon.output(),
   );
   const { stdout, stderr, code } = await daemon.stop();
@@ -42,14 +42,14 @@ test('with log.format json, every line of a daemon is JSON, from its first warni
     .trimEnd()
     .split('\n')
     .map((line) => JSON.parse(line) as { level: string; message: string });
-  for (const warning of ['retention: without a rule', 'timeZone: CST means America/Chicago']) {
+  for (const warning of ['retention: no retention rule is set', 'timeZone: CST means America/Chicago']) {
     const warned = lines.filter(({ level, message }) => level === 'warn' && message.includes(warning));
-    expect(warned, 'at the start and at the reload').toHaveLength(2);
+    expect(warned, 'once at startup and once on reload').toHaveLength(2);
   }
   expect(lines.at(-1)).toMatchObject({ level: 'info', message: 'stopped' });
 });
 
-test('the reason why a daemon cannot start is a line of its log', async () => {
+test('a daemon that cannot start logs the reason as a JSON line', async () => {
   const path = join(folder, 'taken.yaml');
   writeFileSync(path, JSON.stringify({ ...config, http: { listen: `127.0.0.1:${port}` }, stateDir: join(folder, 'state') }));
   const { stdout, stderr, code } = await runWarden(['run', '--config', path]);

@@ -1,5 +1,5 @@
 // @programs etcd-3.5 etcd-3.6
-/** The daemon keeps a real cluster inside its quota by itself. */
+/** The daemon automatically keeps a real cluster within its quota. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { LASTING_LEADER, startCluster, type Cluster } from '../../support/cluster.ts';
@@ -25,7 +25,7 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-/** Thresholds that little data crosses, no waiting, and nothing by the clock but what `part` says. */
+/** Sets low thresholds and no waits. Nothing is scheduled unless `part` schedules it. */
 function config(part: Record<string, unknown> = {}, name = 'store'): Record<string, unknown> {
   return {
     clusters: {
@@ -62,13 +62,13 @@ async function frozen(count: number, ...daemons: Daemon[]): Promise<void> {
   );
 }
 
-/** H12 allows one disarming in an hour, and what was done is remembered in etcd for any daemon: each test is as good as an hour later. */
+/** Deletes the maintenance record. Only one disarm per hour is allowed, and all daemons share that record in etcd. */
 async function forget(): Promise<void> {
   await cluster.etcdctl(['del', '/etcd-warden/maintenance/main']);
 }
 
 describe('the daemon and maintenance, with a real etcd', () => {
-  test('of two daemons the elected one defragments what has too much free, one member at a time and no leader; the other does nothing', async () => {
+  test('the active daemon defragments fragmented members one at a time and never while they lead, and the standby does nothing', async () => {
     await makeGarbage(cluster);
     const before = await Promise.all(cluster.members.map(async (member) => (await member.status()).dbSize));
     await using first = await startDaemon(config());
@@ -77,7 +77,7 @@ describe('the daemon and maintenance, with a real etcd', () => {
     const done = [await actions(first, 'defrag'), await actions(second, 'defrag')];
     expect(done.toSorted((a, b) => a - b)).toEqual([0, 3]);
     const [acted, idle] = done[0] === 3 ? [first, second] : [second, first];
-    // It may come to the election only now.
+    // The standby may only now be joining the election.
     await until(
       async () => (await idle.metric('etcd_warden_leader', { cluster: 'main' })) === 0,
       () => idle.output(),
@@ -100,7 +100,7 @@ describe('the daemon and maintenance, with a real etcd', () => {
     await expectHealthy(cluster);
   });
 
-  test('switched off it only looks; a reload that switches it on acts upon what was seen', async () => {
+  test('disabled maintenance only observes, and a reload that enables it acts on those observations', async () => {
     await makeGarbage(cluster, { seed: 2 });
     const before = watching.frozen.length;
     await using daemon = await startDaemon(config({ enabled: false, schedule: '* * * * * *' }));
@@ -116,7 +116,7 @@ describe('the daemon and maintenance, with a real etcd', () => {
     expectCareful(watching);
   });
 
-  test('H25: NOSPACE does not take the election away, and the elected one of two daemons cures it while writers go on', async () => {
+  test('the active daemon keeps its role under NOSPACE and recovers the cluster while writes continue', async () => {
     await forget();
     await using daemon = await startDaemon(config({ schedule: '* * * * * *' }));
     await until(
@@ -128,17 +128,17 @@ describe('the daemon and maintenance, with a real etcd', () => {
     await exhaustByHistory(cluster);
     await until(
       async () => (await cluster.alarms()).length === 0,
-      () => `NOSPACE is still armed:\n${daemon.output().slice(-6000)}`,
+      () => `NOSPACE is still active:\n${daemon.output().slice(-6000)}`,
     );
     const { written } = writer.counters();
-    await until(() => writer.counters().written > written + 10, 'the writer is still refused');
+    await until(() => writer.counters().written > written + 10, 'writes are still rejected');
     await writer.stop();
     await until(
       async () => (await actions(daemon, 'disarm')) === 1,
       () => daemon.output(),
     );
     expect(await actions(daemon, 'compact')).toBeGreaterThanOrEqual(1);
-    expect(daemon.output()).not.toContain('no election');
+    expect(daemon.output()).not.toContain('no leader election');
     expect((await other.metric('etcd_warden_maintenance_rounds_total')) ?? 0).toBe(0);
     await other.stop();
     await until(
@@ -150,7 +150,7 @@ describe('the daemon and maintenance, with a real etcd', () => {
     await expectHealthy(cluster);
   });
 
-  test('H25: while another daemon is elected a standby leaves NOSPACE alone; when that one dies it cures it without an election', async () => {
+  test('a standby leaves NOSPACE to the active daemon, and recovers without an election when that daemon dies', async () => {
     await forget();
     await using elected = await startDaemon(config({ enabled: false }));
     await until(
@@ -165,7 +165,7 @@ describe('the daemon and maintenance, with a real etcd', () => {
         ((await standby.metric('etcd_warden_etcd_alarms', { alarm: 'nospace' })) ?? 0) > 0,
       () => standby.output(),
     );
-    // Now it knows both. It looks at its clock every second, and every slot passes.
+    // The standby now knows its role and the alarm. It checks its schedule every second, and skips every slot.
     const slots = new Set<number | undefined>();
     await until(
       async () => slots.add(await standby.metric('etcd_warden_maintenance_next_timestamp_seconds')).size > 3,
@@ -179,10 +179,10 @@ describe('the daemon and maintenance, with a real etcd', () => {
     await endLease(cluster, LEADER);
     await until(
       async () => (await cluster.alarms()).length === 0,
-      () => `NOSPACE is still armed:\n${standby.output().slice(-6000)}`,
+      () => `NOSPACE is still active:\n${standby.output().slice(-6000)}`,
       { timeoutMs: 120_000 },
     );
-    expect(standby.output()).toContain('no election: this daemon');
+    expect(standby.output()).toContain('no leader election: this daemon');
     await until(
       async () => (await standby.metric('etcd_warden_leader')) === 1 && (await standby.metric('etcd_warden_coordinated')) === 1,
       () => standby.output(),
@@ -192,7 +192,7 @@ describe('the daemon and maintenance, with a real etcd', () => {
     await expectHealthy(cluster);
   });
 
-  test('etcd before 3.6.6 does not tell its quota with its Status: it comes from the metrics', async () => {
+  test('the quota comes from the metrics for etcd before 3.6.6, which does not report it in Status', async () => {
     await using older = await startCluster({ minor: '3.5', members: 1, quotaBackendBytes: QUOTA });
     const { clusters, ...rest } = config({ enabled: false }) as { clusters: { main: object } };
     await using daemon = await startDaemon({ ...rest, clusters: { main: { ...clusters.main, endpoints: older.endpoints } } });

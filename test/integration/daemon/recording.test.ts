@@ -26,7 +26,7 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-/** Of the cluster `second`. The others share an etcd. */
+/** The etcd of the cluster named `second`. All other configured clusters share one etcd. */
 let other: Cluster | undefined;
 
 const configOf = (...names: string[]) => {
@@ -51,14 +51,14 @@ async function stored(atLeast: bigint, daemon: Daemon, name = 'main'): Promise<v
   );
 }
 
-/** Processes that the daemon has started and that record changes. */
+/** Returns the PIDs of the daemon's recorder processes. */
 function recorders({ pid }: Daemon): number[] {
   const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ').filter(Boolean);
   return children.filter((child) => readFileSync(`/proc/${child}/cmdline`, 'utf8').startsWith('etcd-warden record')).map(Number);
 }
 
-describe('a daemon that records changes', () => {
-  test('takes the backup that they need, and leaves an unbroken row although it is killed again and again', async () => {
+describe('a daemon that records a change log', () => {
+  test('takes the base backup, and leaves no gap although it is killed repeatedly', async () => {
     const writer = cluster.writer({ perSecond: 100 });
     for (let round = 0; round < 2; round += 1) {
       await using daemon = await start();
@@ -71,12 +71,12 @@ describe('a daemon that records changes', () => {
     await stored((await revision()) + 1n, daemon);
     await writer.stop();
     expect((await daemon.stop()).code).toBe(0);
-    // The last changes went to the store when it stopped.
+    // The daemon uploaded the last changes when it stopped.
     await stored(await revision(), daemon);
     expect(await rows()).toHaveLength(1);
   });
 
-  test('names what etcd has compacted before it was recorded, and begins anew with a backup', async () => {
+  test('reports a gap if etcd compacted unrecorded changes, and starts over with a backup', async () => {
     for (const value of ['1', '2', '3']) await cluster.etcdctl(['put', 'a', value]);
     const compacted = await revision();
     await cluster.etcdctl(['compact', String(compacted)]);
@@ -94,10 +94,10 @@ describe('a daemon that records changes', () => {
     await daemon.stop();
   });
 
-  test('has one process for all clusters. None delays the others, a killed one goes on within seconds, and a reload ends only what it removes', async () => {
+  test('uses one process for all clusters: no cluster delays another, a killed process is replaced within seconds, and a reload stops only removed clusters', async () => {
     await using second = (other = await startCluster({ minor: '3.6', members: 1 }));
     const writers = [cluster, second].map((each) => each.writer({ perSecond: 20 }));
-    /** Ms until the next changes of both are stored. */
+    /** Measures the milliseconds until the next changes of both clusters are stored. */
     const lag = async (daemon: Daemon): Promise<number> => {
       const startMs = performance.now();
       const next = (await revision(second)) + 1n;
@@ -105,7 +105,7 @@ describe('a daemon that records changes', () => {
       return performance.now() - startMs;
     };
     const beginnings = (name: string, daemon: Daemon): number =>
-      daemon.log().filter(({ message, cluster: of }) => message === 'changes are recorded' && of === name).length;
+      daemon.log().filter(({ message, cluster: of }) => message === 'recording the change log' && of === name).length;
     await using daemon = await start('second');
     await lag(daemon);
     const [recorder, ...more] = recorders(daemon);
@@ -122,7 +122,7 @@ describe('a daemon that records changes', () => {
     expect(await lag(daemon)).toBeLessThan(30_000);
     expect(await rows('second')).toHaveLength(1);
 
-    // The killed one and its successor. What they say arrives after what they store.
+    // The killed recorder and its successor each log one start. The log line can arrive after the stored changes.
     await until(
       () => beginnings('main', daemon) === 2,
       () => daemon.output(),
@@ -139,7 +139,7 @@ describe('a daemon that records changes', () => {
     await daemon.stop();
   });
 
-  test('notices a new user of etcd', async () => {
+  test('detects a new etcd user', async () => {
     const signal = AbortSignal.timeout(10_000);
     const look = (saved?: bigint) =>
       new Users(cluster.access(), { logger: silentLogger, now: () => new Date() }).look(saved, undefined, signal);

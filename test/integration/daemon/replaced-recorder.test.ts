@@ -19,9 +19,9 @@ afterAll(() => removeFolder(folder));
 
 const rows = async (): Promise<RevisionRange[]> => coverage(await listSegments(store, 'main', { signal: AbortSignal.timeout(5000) }));
 
-/** It takes half a minute, and most of that are elections. */
+/** This test takes half a minute, mostly for elections. */
 test.runIf(isEveryVariantTested())(
-  'when a daemon is replaced while the store is down, its changes come to the store as soon as it runs again, although another one is elected',
+  'a daemon that was replaced during a store outage uploads its local segments as soon as it runs again, even as a standby',
   async () => {
     mkdirSync(path);
     await using cluster = await startCluster({ minor: '3.6' });

@@ -1,4 +1,4 @@
-/** The probes answer before the daemon has read its state folder. A pipe in place of a file holds it there, as a slow disk does. */
+/** The probes respond before the daemon has read its state directory. A FIFO in place of a file blocks that read, like a slow disk. */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,7 +7,7 @@ import { freePorts } from '../../support/ports.ts';
 import { startDaemon } from '../../support/run-warden.ts';
 import { temporaryFolder } from '../../support/watchdog.ts';
 
-test('a daemon that has not read its state yet is not ready, in its probe, its metrics and on its page', async () => {
+test('a daemon that has not read its state yet is not ready, according to its probe, metrics and status page', async () => {
   const folder = temporaryFolder('start');
   const stateDir = join(folder, 'state');
   mkdirSync(join(stateDir, 'schedule'), { recursive: true });

@@ -36,9 +36,9 @@ const manifests = (at = of.disk): string[] => {
   return existsSync(main) ? readdirSync(main).filter((name) => name.endsWith('.json')) : [];
 };
 
-describe('the folder of a local store is away', () => {
+describe('the directory of a local store is missing', () => {
   test.each(variants(['empty'], ['gone']))(
-    '%s: no backup counts, the daemon is not ready, and with the folder back all goes on by itself',
+    '%s: backups fail and the daemon is not ready, and both recover automatically when the directory is back',
     async (how) => {
       const { clusters, stores, stateDir } = parse(readFileSync(of.configPath, 'utf8')) as Record<string, unknown>;
       await using daemon = await startDaemon({ clusters, stores, stateDir });
@@ -47,7 +47,7 @@ describe('the folder of a local store is away', () => {
 
       renameSync(of.disk, `${of.disk}-away`);
       if (how === 'empty') mkdirSync(of.disk);
-      // Metrics are up to a second old. With a failure in them, they hold every backup before it.
+      // Metrics are up to a second old. Once they show a failure, they include every earlier backup.
       await until(async () => (await done('failed')) > 0 && (await daemon.get('/readyz')).body.includes('store-missing'), daemon.output);
       expect((await daemon.get('/readyz')).status).toBe(503);
       const [complete, failed] = [await done('complete'), await done('failed')];
@@ -55,10 +55,10 @@ describe('the folder of a local store is away', () => {
       expect(await done('complete')).toBe(complete);
       expect(existsSync(of.disk)).toBe(how === 'empty');
       expect(manifests()).toEqual([]);
-      // Every other process with the same state folder knows it too.
+      // Every other process with the same state directory also detects the missing store.
       const backup = (): ReturnType<typeof runWarden> => runWarden(['backup', '--config', of.configPath, '--json']);
       let beside = await backup();
-      // 11: the daemon makes an attempt of its own at this moment.
+      // Exit code 11 means that the daemon is currently attempting a backup itself.
       await until(async () => beside.code !== 11 || ((beside = await backup()), false), daemon.output);
       expect(beside.code).toBe(1);
       expect(beside.stderr + beside.stdout).toContain(`etcd-warden accept-store ${of.disk} --state-dir ${join(folder, 'state')}`);
@@ -73,7 +73,7 @@ describe('the folder of a local store is away', () => {
     },
   );
 
-  test('the command that the error names starts the store anew, without a configuration as well', async () => {
+  test('the command suggested by the error starts an empty store, even without a configuration', async () => {
     const fresh = ['--cluster', 'main', '--endpoints', cluster.endpoints.join(','), '--state-dir', join(folder, 'state')];
     const backup = (): ReturnType<typeof runWarden> => runWarden(['backup', '--to', of.disk, ...fresh]);
     expect((await backup()).code).toBe(0);
@@ -88,16 +88,16 @@ describe('the folder of a local store is away', () => {
     expect((await runWarden(['accept-store', '/nowhere', '--state-dir', join(folder, 'state')])).code).toBe(10);
   });
 
-  test.runIf(canMount)('backups that an earlier version wrote below the mount point are named, and the way to them works', () => {
+  test.runIf(canMount)('backups that a mount point hides are listed, and the suggested way to reach them works', () => {
     const warden = (...args: string[]): string => [process.execPath, WARDEN, ...args].map((word) => `'${word}'`).join(' ');
     const backup = `${warden('backup', '--config', of.configPath)} 2>&1`;
     mkdirSync(of.disk);
     mkdirSync(join(folder, 'mnt'));
-    // In a namespace of its own, where this user may mount. The state folder knows nothing at first: the disk is not mounted when it begins.
+    // The script runs in its own namespace, where this user may mount. The state directory starts empty, and the disk starts unmounted.
     const script = [
       `set -e; ${backup}; echo; echo MOUNTED`,
       `mount -t tmpfs tmpfs '${of.disk}'`,
-      // The disk with its own backups.
+      // The disk has its own backups.
       `mkdir -p '${of.disk}/main'; for each in '${join(folder, 'other')}'/main/*; do cp "$each" '${of.disk}/main'; done`,
       backup,
       `echo REACHED; mount --bind '${folder}' '${join(folder, 'mnt')}'; ls '${join(folder, 'mnt/backups/main')}'`,
@@ -125,7 +125,7 @@ describe('the folder of a local store is away', () => {
     const [said = '', reached = ''] = after.split('REACHED');
     const lost = /^(\S+)\.r\d+\.json$/m.exec(reached)?.[1];
     expect(lost).toBeDefined();
-    expect(said).toContain('backups lie below a mount point');
+    expect(said).toContain('a mount point hides these backups');
     expect(said).toContain(lost);
     expect(said).toContain(`mount --bind ${folder} /mnt`);
   });

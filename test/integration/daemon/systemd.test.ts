@@ -13,7 +13,7 @@ const UNITS = ['etcd-warden.service', 'etcd-warden-backup.service', 'etcd-warden
 const SERVICES = UNITS.filter((unit) => unit.endsWith('.service'));
 const MOST_EXPOSED = 1.5;
 
-/** What leaves a service exposed in the eyes of systemd-analyze, and the words of the comment in the unit that explain each. */
+/** Maps each exposure that systemd-analyze reports to the comment in the unit that explains it. */
 const EXPLAINED: Readonly<Record<string, RegExp>> = {
   'RootDirectory=/RootImage=': /without RootDirectory=, the service uses/,
   'MemoryDenyWriteExecute=': /V8 compiles JavaScript/,
@@ -32,11 +32,12 @@ describe('the systemd units', () => {
   let analyze = '';
   let env: NodeJS.ProcessEnv;
 
-  // verify wants the program of ExecStart= to exist, and this machine need not have the package installed: the copies name one that does.
+  // verify requires the ExecStart= binary to exist, but the package may not be installed, so the copies name an existing binary.
   beforeAll(() => {
     analyze = program('systemd-analyze');
     folder = mkdtempSync(join(tmpdir(), 'units-'));
-    // Ours need sysinit.target. On a machine without systemd, that is in the package which set-up has unpacked; `:` adds the usual folders.
+    // Our units need sysinit.target. On a host without systemd, it is in the package that setup unpacked. A final `:`
+    // adds the default directories.
     const root = dirname(analyze).replace(/(?:\/usr)?\/bin$/, '');
     env = { ...process.env, SYSTEMD_UNIT_PATH: `${folder}:${root}/lib/systemd/system:${root}/usr/lib/systemd/system:` };
     for (const unit of UNITS)
@@ -44,7 +45,7 @@ describe('the systemd units', () => {
   });
   afterAll(() => rmSync(folder, { recursive: true }));
 
-  test.each(UNITS)('systemd-analyze verify has nothing to say about %s', async (unit) => {
+  test.each(UNITS)('systemd-analyze verify reports nothing for %s', async (unit) => {
     const { stdout, stderr } = await run(analyze, ['verify', '--man=no', join(folder, unit)], { env });
     expect(stdout + stderr).toBe('');
   });
@@ -80,27 +81,27 @@ describe('the systemd units', () => {
     for (const credential of named) expect(manual).toContain(`File: ${credential}\n`);
   });
 
-  test('the daemon is ordered after etcd and not bound to it: it must outlive an etcd that fails', () => {
+  test('the daemon is ordered after etcd but not bound to it, because it must outlive a failing etcd', () => {
     const unit = text('etcd-warden.service');
     expect(unit).toMatch(/^After=.*\betcd\.service\b/m);
     expect(unit).not.toMatch(/^(Requires|BindsTo|PartOf|Requisite)=/m);
   });
 
-  test('the daemon is of type notify with a watchdog, a state folder, and credentials in place of readable files', () => {
+  test('the daemon has Type=notify, a watchdog, a state directory, and credentials instead of readable files', () => {
     const unit = text('etcd-warden.service');
     for (const line of ['Type=notify', 'NotifyAccess=all', 'StateDirectory=etcd-warden']) expect(unit.split('\n')).toContain(line);
     expect(Number(/^WatchdogSec=(\d+)$/m.exec(unit)?.[1])).toBeGreaterThanOrEqual(60);
     expect(unit).toMatch(/^LoadCredential=etcd-password:/m);
   });
 
-  test('a reload sends SIGHUP to the daemon, with no other program than the shell', async () => {
+  test('a reload sends SIGHUP to the daemon and needs no binary except the shell', async () => {
     const [, script = ''] = /^ExecReload=\/bin\/sh -c '(.*)'$/m.exec(text('etcd-warden.service')) ?? [];
     const daemon = startProcess('sleep', ['60']);
     await run('/bin/sh', ['-c', script], { env: { PATH: '/nowhere', MAINPID: String(daemon.pid) } });
     expect((await daemon.exited).signal).toBe('SIGHUP');
   });
 
-  test('the services find each secret that the manual puts into /etc/credstore', () => {
+  test('the services load every secret that the manual lists for /etc/credstore', () => {
     const manual = readFileSync(new URL('../../../docs/install.md', import.meta.url), 'utf8');
     const [, names = ''] = /^\| secrets \(systemd 252\) \|.* NAME is (.*) \|$/m.exec(manual) ?? [];
     const promised = [...names.matchAll(/`([^`]+)`/g)].map(([, name]) => name!);
@@ -110,18 +111,18 @@ describe('the systemd units', () => {
         expect(text(unit).split('\n')).toContain(`LoadCredential=${name}:etcd-warden.${name}`);
   });
 
-  test('the program is found wherever npm puts it, and a backup by hand leaves the daemon running', () => {
+  test('the binary is found wherever npm installs it, and a manual backup leaves the daemon running', () => {
     for (const unit of SERVICES) {
       expect(text(unit)).toMatch(/^ExecStart=etcd-warden /m);
       expect(text(unit)).not.toMatch(/^Conflicts=/m);
     }
   });
 
-  test('systemd leaves the daemon longer to stop than the daemon leaves its jobs', () => {
+  test('the stop timeout of systemd is longer than the grace period of the daemon', () => {
     for (const unit of SERVICES) expect(Number(/^TimeoutStopSec=(\d+)$/m.exec(text(unit))?.[1])).toBeGreaterThanOrEqual(45);
   });
 
-  test('no secret can stand in a unit: there is no Environment= and no flag for one', () => {
+  test('no unit has a directive that could hold a secret, such as Environment=', () => {
     for (const unit of UNITS) expect(text(unit)).not.toMatch(/^(Environment|EnvironmentFile|SetCredential)=/m);
   });
 });

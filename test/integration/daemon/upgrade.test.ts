@@ -1,5 +1,5 @@
 // @programs etcd-3.5
-/** A machine that ran the first release goes on with this one: the same configuration, state folder, store and etcd. */
+/** A host that ran the first release is upgraded to this one, with the same configuration, state directory, store and etcd. */
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -9,7 +9,7 @@ import { runWarden, startWarden } from '../../support/run-warden.ts';
 import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 
 const FIXTURE = join(import.meta.dirname, '../../fixtures/release-0.1.0');
-/** What the first release had taken when it was stopped. */
+/** The backups that the first release had taken when it was stopped. */
 const BEFORE = ['20261218T051746719Z-q5f540', '20261218T051752404Z-fmhghy'];
 
 let folder: string;
@@ -53,11 +53,11 @@ interface Listed {
 
 const list = async (): Promise<Listed> => (await runWarden(['list', '--config', config, '--json'])).json<Listed>();
 
-test('backups, retention and restore go on without a new generation and without a question', async () => {
+test('backups, retention and restore continue without a new generation or a prompt', async () => {
   const ids = async (): Promise<string[]> => (await list()).backups.map(({ id }) => id);
   expect(await ids()).toEqual(BEFORE);
   const daemon = startWarden(['run', '--config', config], { timeoutMs: 280_000 });
-  // keepLast: 2 removes the older of the two as soon as there is a third one.
+  // keepLast: 2 removes the older backup as soon as there is a third one.
   await until(
     async () => !(await ids()).some((id) => BEFORE.includes(id)),
     () => `the old backups are still there: ${daemon.stderr()}`,
@@ -76,7 +76,7 @@ test('backups, retention and restore go on without a new generation and without 
   expect(await etcd.etcdctl('get', '/shop/item7', '--print-value-only')).toBe('value7\n');
 });
 
-test('what the first release stored is verified and restored as it lies there', async () => {
+test('backups of the first release are verified and restored without migration', async () => {
   expect((await runWarden(['verify', '--all', '--level', 'proved', '--config', config])).code).toBe(0);
   const [first = ''] = BEFORE;
   const read = await runWarden(['get', first, '/shop/item12', '--raw', '--config', config]);

@@ -1,5 +1,5 @@
 // @programs etcd-3.6 versitygw prometheus
-/** Three hundred clusters back up into one bucket, and one of them has been silent for a month. */
+/** 300 clusters back up into one bucket, and one of them has not written a backup for a month. */
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -18,7 +18,7 @@ const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
 const DAY = 24 * HOUR;
 const CLUSTERS = 300;
-/** On a busy machine, the first look takes long. */
+/** The first inventory takes long on a busy host. */
 const PATIENT = { timeoutMs: 200_000, everyMs: 250 };
 const RULES = join(import.meta.dirname, '../../../deploy/prometheus/etcd-warden.rules.yaml');
 
@@ -49,7 +49,7 @@ beforeAll(async () => {
     notify: { webhookUrlFile: secret('url', receiver.url), after: '0s' },
   };
   writeFileSync(join(folder, 'config.yaml'), JSON.stringify(config));
-  // One real backup, as a CronJob takes it: without a configuration, and without a daemon.
+  // Take one real backup as a CronJob would, without a configuration or a daemon.
   await using cluster = await startCluster({ minor: '3.6', members: 1 });
   await cluster.fill({ keys: 20, valueBytes: 100, seed: 3 });
   const env = {
@@ -85,7 +85,7 @@ const readyz = async () =>
 const told = (): string => daemon.output().slice(-3000);
 
 describe('a daemon that only watches a bucket', () => {
-  test('finds all clusters without any etcd, and one message names the silent one', async () => {
+  test('finds all clusters without any etcd, and sends one notification for the cluster without recent backups', async () => {
     await until(async () => Object.keys((await readyz()).clusters).length === CLUSTERS, told, PATIENT);
     expect((await readyz()).reasons).toMatchObject([{ cluster: 'team-50', code: 'too-old' }]);
     await until(() => notices().length > 0, told, PATIENT);
@@ -103,13 +103,13 @@ describe('a daemon that only watches a bucket', () => {
     writeFileSync(rules, stringify({ groups: groups.filter(({ name }) => name.startsWith('etcd-warden')) }));
     const file = join(folder, 'alerts.test.yaml');
     const atMs = Date.now();
-    // The time of promtool begins in 1970, and a day is longer than most rules wait.
+    // Time in promtool starts in 1970, and the evaluation time is later than most rules wait.
     const endS = 10_000;
     const samples = (await daemon.get('/metrics')).body.split('\n').flatMap((line) => {
       const [, name = '', labels = '', value = ''] = /^(etcd_warden_\w+)(?:\{(.*)\})? (\S+)$/.exec(line) ?? [];
       if (name === '' || name.endsWith('_total') || name.endsWith('_bucket')) return [];
       const shifted = name.endsWith('timestamp_seconds') ? Number(value) - atMs / 1000 + endS : Number(value);
-      // The scheduler goes on.
+      // The scheduler keeps running.
       const moves = name.includes('scheduler') ? `0+1000x10` : `${shifted}x10`;
       return [{ series: `${name}{${[labels, 'instance="a:9378"'].filter(Boolean).join()}}`, values: moves }];
     });
@@ -123,7 +123,7 @@ describe('a daemon that only watches a bucket', () => {
     expect(await run(program('promtool'), ['test', 'rules', file], { timeoutMs: 120_000 })).toContain('SUCCESS');
   });
 
-  test('is told with one command that the cluster ended, and watches it again when it writes', async () => {
+  test('stops watching a dismissed cluster, and resumes when that cluster writes again', async () => {
     const configFile = join(folder, 'config.yaml');
     const listed = await called(['status', '--config', configFile]);
     expect(listed.code).toBe(1);
@@ -140,7 +140,7 @@ describe('a daemon that only watches a bucket', () => {
     expect((await readyz()).reasons).toEqual([]);
   });
 
-  test('verifies and rehearses backups that it may only read, and keeps the results on its machine', async () => {
+  test('verifies and drills backups in a read-only store, and keeps the results locally', async () => {
     const nowMs = Date.now();
     await gateway.createBucket('read');
     copyAs(backup, 'payments', [nowMs - 2 * HOUR, nowMs - HOUR], join(gateway.root, 'read'));
@@ -149,7 +149,7 @@ describe('a daemon that only watches a bucket', () => {
     const stores = { read: { ...(config['stores'] as { shared: object }).shared, bucket: 'read', endpoint: reader.endpoint } };
     await using watcher = await startDaemon({
       watch: true,
-      // The last time of day for a verification was missed, so it follows at once.
+      // The last scheduled verification was missed, so one starts immediately.
       watched: {
         verify: { schedule: '0 0 * * *' },
         drill: { schedule: '* * * * * *', sharedDisk: true, etcd: program('etcd', '3.6') },
@@ -167,7 +167,7 @@ describe('a daemon that only watches a bucket', () => {
       watcher.metric(`etcd_warden_${what}_total`, { cluster: 'payments', outcome: 'ok' });
     await until(
       async () => {
-        // While a person looks at the page, the daemon looks for due work more often.
+        // While the page is being viewed, the daemon checks for due work more often.
         await watcher.get('/');
         return ((await succeeded('verifications')) ?? 0) > 0 && ((await succeeded('drills')) ?? 0) > 0;
       },
@@ -179,7 +179,7 @@ describe('a daemon that only watches a bucket', () => {
     const file = join(folder, 'reader.yaml');
     writeFileSync(file, JSON.stringify({ watch: true, stores, stateDir }));
     const dismissed = await called(['dismiss', 'payments', '--config', file]);
-    expect(dismissed.stdout).toContain('read may only be read, so only this machine knows it');
+    expect(dismissed.stdout).toContain('the dismissal is recorded only on this host, because access to read is read-only');
     expect((await called(['status', '--config', file])).stdout).toContain('dismissed until they write again: payments');
   });
 });

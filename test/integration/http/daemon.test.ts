@@ -15,7 +15,7 @@ let port: number;
 let daemon: Daemon;
 const sockets: Socket[] = [];
 
-/** The cluster need not be there: this is about who can ask. */
+/** The cluster does not need to exist, because these tests are about access to the listeners. */
 function config(hosts: readonly string[]): Record<string, unknown> {
   const path = (name: string): string => join(folder, name);
   return {
@@ -43,16 +43,16 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-/** Connected; what a client does after that is up to the test. */
+/** Opens a connection without sending anything. */
 async function silent(to: number): Promise<Socket> {
   const socket = connect(to, '127.0.0.1');
-  socket.on('error', () => {}); // it may be reset
+  socket.on('error', () => {}); // The connection may be reset.
   sockets.push(socket);
   await new Promise((resolve) => socket.once('connect', resolve));
   return socket;
 }
 
-/** The status of an API call, or why there is none. */
+/** Returns the status of an API call, or the error message if there is no response. */
 function call(host: string, token = TOKEN): Promise<number | string> {
   return new Promise((resolve) => {
     const headers = { host, authorization: `Bearer ${token}` };
@@ -65,7 +65,7 @@ function call(host: string, token = TOKEN): Promise<number | string> {
   });
 }
 
-test('a client that connects to the TLS port and says nothing holds up no reload', async () => {
+test('an idle connection to the TLS port does not block a reload', async () => {
   const socket = await silent(port);
   expect(await call('warden.example')).toBe(421);
   daemon.reload(config(['warden.example']));
@@ -77,7 +77,7 @@ test('a client that connects to the TLS port and says nothing holds up no reload
   expect(socket.destroyed).toBe(false);
 });
 
-test('2 000 pipelined requests for the metrics are answered in turns with everyone else', async () => {
+test('2,000 pipelined requests for the metrics do not starve other clients', async () => {
   const { port: probes } = new URL(daemon.url);
   const flood = await silent(Number(probes));
   let answers = 0;
@@ -85,27 +85,27 @@ test('2 000 pipelined requests for the metrics are answered in turns with everyo
   flood.write('GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(2_000));
   await until(
     () => Promise.resolve(answers > 0),
-    () => 'no answer came',
+    () => 'no response arrived',
   );
   expect((await daemon.get('/healthz')).status).toBe(200);
   expect(answers).toBeLessThan(2_000);
   await until(
-    () => Promise.resolve(answers >= 1_990), // a status line may lie across two chunks
-    () => `only ${answers} answers`,
+    () => Promise.resolve(answers >= 1_990), // A status line may span two chunks.
+    () => `only ${answers} responses`,
   );
 });
 
 test.each([
-  ['a line end', `${TOKEN}\n`],
-  ['two line ends as Windows writes them', `${TOKEN}\r\n\r\n`],
+  ['a line ending', `${TOKEN}\n`],
+  ['two Windows line endings', `${TOKEN}\r\n\r\n`],
   ['a space', `${TOKEN} \n`],
   ['a byte order mark', `\uFEFF${TOKEN}`],
-])('a token file with %s around the token locks no caller out', async (_, text) => {
+])('a token file with %s around the token still authenticates callers', async (_, text) => {
   writeFileSync(join(folder, 'token'), text);
   expect(await call('127.0.0.1')).toBe(200);
 });
 
-test('a token that is too short is refused, the old one stays, and the log says so once', async () => {
+test('a token that is too short is rejected and logged once, and the old token stays valid', async () => {
   expect(await call('127.0.0.1')).toBe(200);
   writeFileSync(join(folder, 'token'), 'abc\n');
   expect([await call('127.0.0.1', 'abc'), await call('127.0.0.1'), await call('127.0.0.1')]).toEqual([401, 200, 200]);

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { expect, test } from 'vitest';
 import { runWarden } from '../../support/run-warden.ts';
 
-test('healthcheck asks the daemon itself, also when Node sends requests to the proxy of the environment', async () => {
+test('healthcheck queries the daemon directly, even if Node is configured to use the proxy from the environment', async () => {
   const daemon = createServer((_, response) => response.end('{"alive":true}')).listen(0, '127.0.0.1');
   await once(daemon, 'listening');
   const listen = `127.0.0.1:${(daemon.address() as AddressInfo).port}`;

@@ -38,7 +38,7 @@ async function start(part: Partial<ListenerOptions> = {}): Promise<{ url: string
   return { url: `http://127.0.0.1:${listener.address.port}`, port: listener.address.port };
 }
 
-/** Bytes as they are, for what no client would send. */
+/** Sends raw bytes, for requests that no HTTP client would send. */
 async function raw(port: number, request: string): Promise<string> {
   const socket = connect(port, '127.0.0.1');
   sockets.push(socket);
@@ -50,13 +50,13 @@ async function raw(port: number, request: string): Promise<string> {
 
 const hasIpv6 = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === '::1'));
 
-test.runIf(hasIpv6)('0.0.0.0 is every address, also those of IPv6, at which the kubelet of such a cluster asks', async () => {
+test.runIf(hasIpv6)('0.0.0.0 includes the IPv6 addresses, which the kubelet probes in an IPv6 cluster', async () => {
   const { port } = await start({ address: { host: '0.0.0.0', port: 0 } });
   for (const host of ['127.0.0.1', '[::1]']) expect((await fetch(`http://${host}:${port}/healthz`)).status).toBe(200);
 });
 
 describe('probes', () => {
-  test('healthz says that the process lives, readyz about the backups, metrics in their own format', async () => {
+  test('healthz reports liveness, readyz reports on the backups, and metrics have their own format', async () => {
     const { url } = await start();
     expect(await (await fetch(`${url}/healthz`)).json()).toEqual({ alive: true });
     ready = { ready: false, reasons: [{ cluster: 'prod', code: 'too-old', message: 'the newest is 9 h old' }], clusters: {} };
@@ -69,7 +69,7 @@ describe('probes', () => {
     expect([metrics.headers.get('content-type'), await metrics.text()]).toEqual(['text/plain; version=0.0.4', 'x 1\n']);
   });
 
-  test('HEAD says the length that a GET would have', async () => {
+  test('HEAD reports the same length as GET', async () => {
     const { port } = await start();
     for (const path of ['/metrics', '/healthz', '/readyz', '/nothing']) {
       const lengthOf = async (method: string): Promise<string | undefined> =>
@@ -83,11 +83,11 @@ describe('probes', () => {
   test.each([
     ['garbage', '\u0016\u0003\u0001 this is TLS\r\n\r\n', 400, 'bad-request'],
     ['a request without a Host', `${line}\r\n`, 400, 'bad-request'],
-    ['headers that never end', `${line}Host: x\r\nX-Slow: `, 408, 'request-timeout'],
+    ['an incomplete header section', `${line}Host: x\r\nX-Slow: `, 408, 'request-timeout'],
     ['a long body', 'POST /healthz HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000000\r\n\r\n', 413, 'body-too-long'],
     ['an expectation', `${line}Host: x\r\nExpect: wonders\r\n\r\n`, 417, 'expectation-failed'],
-    ['long headers', `${line}Host: x\r\nX-Big: ${'a'.repeat(40_000)}\r\n\r\n`, 431, 'headers-too-long'],
-  ])('%s is refused in JSON as every error is', async (_, request, status, code) => {
+    ['an oversized header', `${line}Host: x\r\nX-Big: ${'a'.repeat(40_000)}\r\n\r\n`, 431, 'headers-too-long'],
+  ])('%s is rejected with a JSON error', async (_, request, status, code) => {
     const { port } = await start({ headersTimeoutMs: 1_500 });
     const [head = '', body = ''] = (await raw(port, request)).split('\r\n\r\n');
     expect(head).toMatch(new RegExp(`^HTTP/1.1 ${status} .*content-type: application/json`, 'is'));
@@ -95,7 +95,7 @@ describe('probes', () => {
     expect(JSON.parse(body)).toMatchObject({ error: { code, message: expect.any(String) as string } });
   });
 
-  test('a client that sends a megabyte still gets to read why it was refused', async () => {
+  test('a client that sends a megabyte can still read why it was rejected', async () => {
     const { port } = await start();
     const body = 'a'.repeat(1_000_000);
     expect(await raw(port, `POST /healthz HTTP/1.1\r\nHost: x\r\nContent-Length: ${body.length}\r\n\r\n${body}`)).toContain(
@@ -103,7 +103,7 @@ describe('probes', () => {
     );
   });
 
-  test('the metrics page is made once for all who ask within a second', async () => {
+  test('the metrics are rendered once for all requests within a second', async () => {
     let made = 0;
     const metrics = () => Promise.resolve({ contentType: 'text/plain', body: `made ${(made += 1)}\n` });
     const handler = probeRoutes({ ready: () => ready, metrics, page }, pageOptions);
@@ -114,7 +114,7 @@ describe('probes', () => {
     expect(made).toBeLessThanOrEqual(1 + (performance.now() - begin) / 1_000);
   });
 
-  test('of pipelined requests a few are under way at a time, and those of a client that has left are dropped', async () => {
+  test('only a few pipelined requests run at a time, and those of a disconnected client are dropped', async () => {
     let asked = 0;
     const answering = Promise.withResolvers<void>();
     const { port, url } = await start({
@@ -131,19 +131,19 @@ describe('probes', () => {
     socket.write('GET /slow HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(1_000));
     await until(
       () => Promise.resolve(asked > 0),
-      () => 'no request came',
+      () => 'no request arrived',
     );
     expect((await fetch(url)).status).toBe(200);
     expect(asked).toBeLessThan(10);
     const before = asked;
     socket.destroy();
-    await fetch(url); // the listener has heard of it by then
+    await fetch(url); // By then the listener has noticed the disconnect.
     answering.resolve();
     for (let turn = 0; turn < 20; turn += 1) await fetch(url);
     expect(asked).toBe(before);
   });
 
-  test('clients that read no answer make room for others when the listener is full', async () => {
+  test('clients that never read a response are evicted when the listener is full', async () => {
     const { port, url } = await start({ maxConnections: 5, handler: ({ path }) => (path === '/' ? json(200, {}) : new Promise(() => {})) });
     for (let i = 0; i < 20; i += 1) {
       const socket = connect(port, '127.0.0.1');
@@ -158,11 +158,11 @@ describe('probes', () => {
     );
   });
 
-  test('fault 78: healthz answers at once under a thousand idle connections', async () => {
+  test('healthz responds promptly with a thousand idle connections', async () => {
     const { url, port } = await start();
     for (let i = 0; i < 1000; i += 1) {
       const socket = connect(port, '127.0.0.1');
-      socket.on('error', () => {}); // evicted ones may be reset
+      socket.on('error', () => {}); // Evicted connections may be reset.
       sockets.push(socket);
     }
     await Promise.all(
@@ -175,18 +175,18 @@ describe('probes', () => {
     expect(performance.now() - begin).toBeLessThan(10_000);
   });
 
-  test('fault 78: a connection whose headers never end is closed in time', async () => {
+  test('a connection that never completes its headers times out', async () => {
     const { port } = await start({ headersTimeoutMs: 300 });
     expect(await raw(port, 'GET /healthz HTTP/1.1\r\nHost: x\r\nX-Slow: ')).toMatch(/^HTTP\/1.1 408 /);
   });
 
-  test('fault 78: huge headers are refused by their name', async () => {
+  test('huge headers are rejected with status 431', async () => {
     const { url, port } = await start();
     expect(await raw(port, `GET /healthz HTTP/1.1\r\nHost: x\r\nX-Big: ${'a'.repeat(40_000)}\r\n\r\n`)).toMatch(/^HTTP\/1.1 431 /);
     expect((await fetch(`${url}/healthz`)).status).toBe(200);
   });
 
-  test.each(['POST', 'PUT', 'DELETE', 'PATCH'])('fault 78: %s to a probe is not allowed, and says what is', async (method) => {
+  test.each(['POST', 'PUT', 'DELETE', 'PATCH'])('%s to a probe is rejected, and the response lists the allowed methods', async (method) => {
     const { url } = await start();
     for (const path of ['/healthz', '/readyz', '/metrics']) {
       const answer = await fetch(url + path, { method, body: 'x' });
@@ -206,14 +206,14 @@ describe('probes', () => {
     '/metrics/../healthz',
     'http://evil/healthz',
     '*',
-  ])('fault 78: there is nothing at %s', async (path) => {
+  ])('%s is not found', async (path) => {
     const { port } = await start();
     expect(await raw(port, `GET ${path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n`)).toMatch(
       /^HTTP\/1.1 404 [^]*"code":"not-found"/,
     );
   });
 
-  test('a body beyond 64 KiB is refused without being read, announced or not', async () => {
+  test('a body over 64 KiB is rejected without being read, with or without Content-Length', async () => {
     const { port, url } = await start();
     expect(await raw(port, 'POST /healthz HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000000\r\n\r\n')).toMatch(/^HTTP\/1.1 413 /);
     const chunk = `10000\r\n${'a'.repeat(0x10000)}\r\n`;
@@ -221,7 +221,7 @@ describe('probes', () => {
     expect((await fetch(`${url}/healthz`)).status).toBe(200);
   });
 
-  test('garbage, upgrades and CONNECT end the connection and nothing else', async () => {
+  test('garbage, upgrades and CONNECT close only their own connection', async () => {
     const { url, port } = await start();
     expect(await raw(port, '\u0016\u0003\u0001 this is TLS\r\n\r\n')).toMatch(/^HTTP\/1.1 400 /);
     await raw(port, 'GET /healthz HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n').catch(() => {});
@@ -229,17 +229,17 @@ describe('probes', () => {
     expect((await fetch(`${url}/healthz`)).status).toBe(200);
   });
 
-  test('fault 78: a port in use is one clear sentence with the option that sets it', async () => {
+  test('a port in use causes a clear error that names the option', async () => {
     const { port } = await start();
     const again = start({ address: { host: '127.0.0.1', port } });
     await expect(again).rejects.toMatchObject({
       code: 'address-unusable',
-      message: `http.listen: cannot listen on 127.0.0.1:${port}: another process listens there`,
+      message: `http.listen: cannot listen on 127.0.0.1:${port}: the address is already in use`,
     });
-    await expect(start({ address: { host: '192.0.2.1', port: 0 } })).rejects.toMatchObject({ message: /this machine has no such address/ });
+    await expect(start({ address: { host: '192.0.2.1', port: 0 } })).rejects.toMatchObject({ message: /this host has no such address/ });
   });
 
-  test('a handler that throws is a 500 without its message', async () => {
+  test('a handler that throws causes a 500 that does not reveal the error message', async () => {
     const { url } = await start({
       handler: () => {
         throw new Error('secret detail');
@@ -277,7 +277,7 @@ describe('the API', () => {
     stopping = false;
   });
 
-  test('a backup is started with the token, answered with its job, and joined the second time', async () => {
+  test('a request with the token starts a backup and returns its job, and a second request joins that job', async () => {
     const { url } = await api();
     const first = await fetch(`${url}/api/v1/clusters/prod/backup`, { method: 'POST', headers: bearer });
     expect([first.status, first.headers.get('location'), await first.json()]).toEqual([
@@ -313,12 +313,12 @@ describe('the API', () => {
     expect(started).toEqual([]);
   });
 
-  test('a token that cannot be read, or is empty, opens nothing', async () => {
+  test('a token that is unreadable or empty grants no access', async () => {
     const { url } = await api('');
     expect((await fetch(`${url}/api/v1/status`, { headers: { authorization: 'Bearer ' } })).status).toBe(401);
   });
 
-  test('a Host header of somebody else is refused before anything else: DNS rebinding', async () => {
+  test('a foreign Host header is rejected first, which prevents DNS rebinding', async () => {
     const { port } = await api();
     const ask = (host: string): Promise<string> =>
       raw(port, `GET /api/v1/status HTTP/1.1\r\nHost: ${host}\r\nAuthorization: Bearer ${TOKEN}\r\nConnection: close\r\n\r\n`);
@@ -328,7 +328,7 @@ describe('the API', () => {
       expect(await ask(host)).toMatch(/^HTTP\/1.1 200 /);
   });
 
-  test('wrong methods, unknown clusters, jobs and paths have their own answers', async () => {
+  test('wrong methods get 405, and unknown clusters, jobs and paths get 404', async () => {
     const { url } = await api();
     const status = async (method: string, path: string): Promise<number> => (await fetch(url + path, { method, headers: bearer })).status;
     expect(await status('GET', '/api/v1/clusters/prod/backup')).toBe(405);
@@ -339,14 +339,14 @@ describe('the API', () => {
     expect(await status('GET', '/')).toBe(404);
   });
 
-  test('a cluster that the daemon has not come to yet is not called unknown', async () => {
+  test('a cluster that the daemon has not started yet is not reported as unknown', async () => {
     const { url } = await api();
     const answer = await fetch(`${url}/api/v1/clusters/late/backup`, { method: 'POST', headers: bearer });
     expect([answer.status, answer.headers.get('retry-after')]).toEqual([503, '1']);
     expect(await answer.json()).toMatchObject({ error: { code: 'starting' } });
   });
 
-  test('during a shutdown every call is answered promptly with 503', async () => {
+  test('during a shutdown every call promptly gets 503', async () => {
     const { url } = await api();
     stopping = true;
     const begin = performance.now();
@@ -359,12 +359,12 @@ describe('the API', () => {
   const settings = { listen: '127.0.0.1:9379', token: undefined, certFile: undefined, keyFile: undefined, hosts: [] };
   const token = { origin: 'test', read: () => TOKEN };
   test.each([
-    ['without a token', settings, /needs a token/],
-    ['open to the network without TLS', { ...settings, token, listen: '0.0.0.0:9379' }, /open to the network, which needs TLS/],
-    ['open to every address without TLS', { ...settings, token, listen: ':9379' }, /every address is open to the network/],
-    ['on a name that only begins like loopback', { ...settings, token, listen: '127.evil.example:9379' }, /needs TLS/],
-    ['with a certificate and no key', { ...settings, token, certFile: 'x' }, /belong together/],
-    ['on what is no address', { ...settings, token, listen: 'localhost' }, /is not host:port/],
+    ['without a token', settings, /requires a token/],
+    ['exposed to the network without TLS', { ...settings, token, listen: '0.0.0.0:9379' }, /exposed to the network, which requires TLS/],
+    ['on the wildcard address without TLS', { ...settings, token, listen: ':9379' }, /the wildcard address is exposed to the network/],
+    ['on a name that only starts like a loopback address', { ...settings, token, listen: '127.evil.example:9379' }, /requires TLS/],
+    ['with a certificate and no key', { ...settings, token, certFile: 'x' }, /must be set together/],
+    ['on an invalid address', { ...settings, token, listen: 'localhost' }, /is not host:port/],
   ])('an API %s is a configuration error', (_, api, message) => {
     expect(() => checkApi(api)).toThrow(message);
     expect(() => checkApi(api)).toThrow(WardenError);

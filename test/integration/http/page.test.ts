@@ -10,7 +10,7 @@ import { calm, clusterOf, large, modelOf, NOW, troubled } from '../../support/pa
 import { freePorts } from '../../support/ports.ts';
 
 const REFRESH_MS = 10_000;
-/** For a browser on a busy machine. */
+/** A browser is slow on a busy host. */
 const PATIENT = { timeout: 60_000 };
 
 let browser: Browser;
@@ -38,7 +38,7 @@ async function serve(shown: PageModel, { port = 0, details = true } = {}): Promi
   return `http://127.0.0.1:${listener.address.port}/`;
 }
 
-/** Fails the test when the page breaks its own policy, or asks for anything else than itself. */
+/** Opens the page. `complaints` collects its errors, policy violations and requests for anything but the page itself. */
 async function open(url: string, options: BrowserContextOptions = {}): Promise<{ page: Page; complaints: string[] }> {
   const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, reducedMotion: 'reduce', ...options });
   const page = await context.newPage();
@@ -48,7 +48,7 @@ async function open(url: string, options: BrowserContextOptions = {}): Promise<{
   page.on('request', (request) => {
     if (request.url() !== url && !request.url().startsWith('data:')) complaints.push(request.url());
   });
-  // With another clock, the page takes itself for an old copy and refreshes at once.
+  // With a different clock, the page would consider itself stale and refresh immediately.
   await page.clock.install({ time: NOW });
   await page.goto(url);
   return { page, complaints };
@@ -58,7 +58,7 @@ describe.each([
   ['a phone', 360],
   ['a desktop', 1600],
 ])('on %s', (_, width) => {
-  test('the page breaks no rule of axe-core and needs no sideways scrolling, in light and dark', async () => {
+  test('the page violates no axe-core rule and needs no horizontal scrolling, in light and dark mode', async () => {
     const { page, complaints } = await open(await serve(troubled()), { viewport: { width, height: 800 } });
     await page.evaluate('for (const details of document.querySelectorAll("details")) details.open = true');
     const backgrounds = new Set();
@@ -72,7 +72,7 @@ describe.each([
     expect(complaints).toEqual([]);
   });
 
-  test('long and hostile names stay text, inside the page', async () => {
+  test('long and hostile names are rendered as text and do not overflow the page', async () => {
     const nasty = `<img src=x onerror=alert(1)>"'&\u202e\u0007${'x'.repeat(300)}`;
     const cluster = clusterOf(nasty);
     const { page, complaints } = await open(
@@ -104,7 +104,7 @@ test('without JavaScript everything is readable, and details open', async () => 
   expect(await prod.locator('table').first().isVisible()).toBe(true);
 });
 
-test('the overview leads to a closed cluster and opens it', async () => {
+test('the overview links to a collapsed cluster and expands it', async () => {
   const { page } = await open(await serve(large()));
   await page.locator('nav a', { hasText: 'region-12-prod' }).click();
   await expect.poll(() => page.locator('#cluster-region-12-prod table').first().isVisible(), PATIENT).toBe(true);
@@ -119,7 +119,7 @@ describe('an open page', () => {
     await page.evaluate('document.activeElement.scrollIntoView()');
     const top = async () => Math.round((await summary.boundingBox())!.y);
     const before = await top();
-    // One cluster above becomes bad: it opens, and moves to the top.
+    // A cluster further up becomes critical, so it expands and moves to the top.
     const clusters = large().clusters.map((cluster, index) =>
       index === 4
         ? { ...cluster, verdict: 'bad' as const, findings: [{ code: 'no-backup' as const, measured: 'there is none' }] }
@@ -136,7 +136,7 @@ describe('an open page', () => {
     expect(complaints).toEqual([]);
   });
 
-  test('says that the daemon no longer answers, with exact times, and recovers', async () => {
+  test('shows that the daemon no longer responds, switches to absolute times, and recovers', async () => {
     // No other test may take the port while nothing listens there.
     const [port = 0] = await freePorts(1);
     const { page } = await open(await serve(calm(), { port }));
@@ -145,7 +145,7 @@ describe('an open page', () => {
     await listener!.close();
     await page.clock.fastForward(REFRESH_MS);
     await expect.poll(() => lost.isVisible(), PATIENT).toBe(true);
-    expect(await lost.innerText()).toBe('etcd-warden does not answer. Below is the state of 2026-05-19 14:32:08 UTC.');
+    expect(await lost.innerText()).toBe('etcd-warden does not respond. This page shows the state as of 2026-05-19 14:32:08 UTC.');
     expect(await page.locator('main').innerText()).not.toContain('ago');
     expect(await accessibilityProblems(page)).toEqual([]);
     await serve(calm(), { port });
@@ -154,7 +154,7 @@ describe('an open page', () => {
     expect(await page.locator('main').innerText()).toContain('ago');
   });
 
-  test('asks nothing while its tab is hidden', async () => {
+  test('sends no requests while its tab is hidden', async () => {
     const { page } = await open(await serve(calm()));
     let requests = 0;
     page.on('request', () => (requests += 1));

@@ -65,7 +65,10 @@ function settings({ http, api, tls = false }: Wish): Pick<Config, 'http' | 'api'
 
 const at = (index: number): string => `127.0.0.1:${ports[index]}`;
 
-/** What answers there: the probes, the API, or nothing. On a connection of its own, since a kept one may just have been closed. */
+/**
+ * Reports what responds at the address: the probes, the API or nothing. It uses a new connection, because a reused one
+ * may just have been closed.
+ */
 function servedAt(address: string): Promise<string> {
   return new Promise((resolve) => {
     const asked = request(`http://${address}/healthz`, { agent: false }, (response) => {
@@ -76,7 +79,7 @@ function servedAt(address: string): Promise<string> {
   });
 }
 
-/** The name in the certificate that is shown there. */
+/** Returns the common name of the certificate that the listener presents. */
 function certificateAt(index: number): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connectTls({ port: ports[index]!, host: '127.0.0.1', ca: authority.certificate }, () => {
@@ -87,7 +90,7 @@ function certificateAt(index: number): Promise<string> {
   });
 }
 
-test('a listener whose address stays keeps its connections', async () => {
+test('a listener whose address is unchanged keeps its connections', async () => {
   await listeners.apply(settings({ http: at(0) }));
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
   const reused = (): Promise<boolean> =>
@@ -105,7 +108,7 @@ test('a listener whose address stays keeps its connections', async () => {
   expect(await servedAt(at(1))).toBe('api');
 });
 
-test('a new address that is taken leaves the old listeners as they were', async () => {
+test('a new address that is in use leaves the old listeners unchanged', async () => {
   await listeners.apply(settings({ http: at(0), api: at(1) }));
   const other = new Listeners({ probes: {} as never, api: {} as never }, silentLogger);
   await other.apply(settings({ api: at(2) }));
@@ -114,7 +117,7 @@ test('a new address that is taken leaves the old listeners as they were', async 
   await other.close();
 });
 
-test('an address moves, listeners swap theirs, widen to every address, and go', async () => {
+test('listeners can move, swap addresses, widen to the wildcard address, and be removed', async () => {
   await listeners.apply(settings({ http: at(0), api: at(1) }));
   await listeners.apply(settings({ http: at(2), api: at(1) }));
   expect([await servedAt(at(0)), await servedAt(at(2))]).toEqual(['nothing', 'probes']);
@@ -125,7 +128,7 @@ test('an address moves, listeners swap theirs, widen to every address, and go', 
   expect(listeners.address('probes')).toEqual({ host: '0.0.0.0', port: ports[1] });
 });
 
-test('TLS is switched on and off on the same address, also while a client says nothing', async () => {
+test('TLS is enabled and disabled on the same address, even while a client is idle', async () => {
   await listeners.apply(settings({ api: at(0) }));
   expect(await servedAt(at(0))).toBe('api');
   await listeners.apply(settings({ api: at(0), tls: true }));
@@ -139,7 +142,7 @@ test('TLS is switched on and off on the same address, also while a client says n
   await closed;
 });
 
-test('a renewed certificate counts for new connections; one that cannot be used is logged once, and the old one stays', async () => {
+test('a renewed certificate applies to new connections, and an unusable one is logged once while the old one stays', async () => {
   await listeners.apply(settings({ api: at(0), tls: true }));
   writeCertificate('renewed');
   await listeners.refresh();
@@ -149,7 +152,7 @@ test('a renewed certificate counts for new connections; one that cannot be used 
   await listeners.refresh();
   await listeners.refresh();
   expect(await certificateAt(0)).toBe('renewed');
-  expect(logged).toEqual([expect.stringContaining('cannot be renewed')]);
+  expect(logged).toEqual([expect.stringContaining('failed to refresh the listeners')]);
   await expect(listeners.apply(settings({ api: at(1), tls: true }))).rejects.toMatchObject({
     code: 'config-invalid',
     message: expect.stringContaining('api.certFile') as string,
@@ -157,7 +160,7 @@ test('a renewed certificate counts for new connections; one that cannot be used 
   expect(await certificateAt(0)).toBe('renewed');
 });
 
-test('a handshake that does not end is given up, and its socket closed', async () => {
+test('a handshake that never completes times out, and its socket is closed', async () => {
   const { listen } = await import('../../../src/http/listener.ts');
   const { certificate: cert, key } = authority.issue({ commonName: 'x' });
   const listener = await listen({

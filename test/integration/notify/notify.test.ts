@@ -1,5 +1,5 @@
 // @programs alertmanager etcd-3.6 prometheus
-/** Messages and heartbeats of the product, to servers that behave and to some that do not. */
+/** Sends notifications and heartbeats to working and to faulty servers. */
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -53,7 +53,7 @@ describe('notify test', () => {
     }
   });
 
-  test('each failure is named, at once, and no key with it', async () => {
+  test('each failure is reported promptly, without revealing a secret', async () => {
     const elsewhere = await startReceiver();
     const receiver = await startReceiver((response, { path }) => {
       if (path.startsWith('/error')) response.writeHead(500).end('no');
@@ -75,12 +75,12 @@ describe('notify test', () => {
       const { sent } = answer.json<{ sent: { receiver: string; outcome: string; error?: { message: string } }[] }>();
       const host = receiver.url.replace('http://', '');
       expect(Object.fromEntries(sent.map(({ receiver: name, error }) => [name, error?.message ?? 'sent']))).toEqual({
-        webhook: `webhook: ${host} answered with status 500`,
-        alertmanager: `${host} redirects to another address, and etcd-warden does not follow`,
-        slack: `${host} did not answer within 10 s`,
-        dingtalk: 'dingtalk refused the message: code 310000: token *** is not known',
+        webhook: `webhook: ${host} responded with status 500`,
+        alertmanager: `${host} redirects to a different address, and etcd-warden does not follow the redirect`,
+        slack: `${host} did not respond within 10 s`,
+        dingtalk: 'dingtalk rejected the notification: code 310000: token *** is not known',
         feishu: 'sent',
-        wecom: '127.0.0.1:1 cannot be reached: ECONNREFUSED',
+        wecom: '127.0.0.1:1 is unreachable: ECONNREFUSED',
       });
       expect(answer.stdout + answer.stderr).not.toContain('s3cr3t');
       expect(elsewhere.heard).toEqual([]);
@@ -90,7 +90,7 @@ describe('notify test', () => {
     }
   });
 
-  test('a receiver in a network of NO_PROXY is reached without the proxy, as a store is', async () => {
+  test('a receiver in a NO_PROXY network is reached without the proxy, like a store', async () => {
     const receiver = await startReceiver();
     const proxy = { HTTP_PROXY: 'http://127.0.0.1:1', NO_PROXY: '127.0.0.0/8' };
     expect(await test_({ ETCD_WARDEN_NOTIFY_WEBHOOK_URL: receiver.url, ...proxy })).toMatchObject({ code: 0 });
@@ -98,10 +98,10 @@ describe('notify test', () => {
     await receiver.close();
   });
 
-  test('an address that is none is a configuration error that does not show it', async () => {
+  test('an invalid URL is a configuration error that does not reveal the URL', async () => {
     const answer = await test_({ ETCD_WARDEN_NOTIFY_SLACK_URL: 'hooks.slack.com/s3cr3t' });
     expect(answer.code).toBe(2);
-    expect(answer.stderr + answer.stdout).toMatch(/an address that starts with https/);
+    expect(answer.stderr + answer.stdout).toMatch(/a URL that starts with https/);
     expect(answer.stderr + answer.stdout).not.toContain('s3cr3t');
     expect(await test_({})).toMatchObject({ code: 2 });
   });
@@ -114,7 +114,7 @@ describe('one backup', () => {
     });
   const metrics = (): string => readFileSync(join(folder, 'textfile/warden.prom'), 'utf8');
 
-  test('calls the heartbeat after a success only, and writes metrics in which a failure hides no success', async () => {
+  test('calls the heartbeat only after a success, and writes metrics that keep the last success after a failure', async () => {
     const receiver = await startReceiver();
     mkdirSync(join(folder, 'textfile'));
     const env = { ETCD_WARDEN_HEARTBEAT_URL: `${receiver.url}/ping/abc` };
@@ -138,7 +138,7 @@ describe('one backup', () => {
     }
   });
 
-  test('stands when its heartbeat is not heard and its metrics cannot be written', async () => {
+  test('succeeds even if its heartbeat fails and its metrics cannot be written', async () => {
     const words = [
       'backup',
       '--endpoints',
@@ -151,13 +151,13 @@ describe('one backup', () => {
     const answer = await runWarden(words, { env: { ETCD_WARDEN_HEARTBEAT_URL: 'http://127.0.0.1:1/s3cr3t' } });
     expect(answer.code).toBe(0);
     expect(answer.stderr).toMatch(/cannot write the metrics/);
-    expect(answer.stderr).toMatch(/the heartbeat failed: 127.0.0.1:1 cannot be reached/);
+    expect(answer.stderr).toMatch(/the heartbeat failed: 127.0.0.1:1 is unreachable/);
     expect(answer.stderr).not.toContain('s3cr3t');
   });
 });
 
 describe('the daemon', () => {
-  test('tells of a failure and of its end, calls the heartbeat for each backup, and goes on while a receiver hangs', async () => {
+  test('notifies about a failure and its resolution, calls the heartbeat for each backup, and continues while a receiver hangs', async () => {
     const receiver = await startReceiver();
     const hanging = await startReceiver(() => undefined);
     const file = (name: string, text: string): string => {
@@ -165,7 +165,7 @@ describe('the daemon', () => {
       return join(folder, name);
     };
     const blocked = join(folder, 'daemon-store');
-    writeFileSync(blocked, 'a file where the folder should be');
+    writeFileSync(blocked, 'a file instead of the directory');
     const daemon = await startDaemon({
       clusters: {
         main: {

@@ -63,14 +63,14 @@ function sas(from: number, to: number, permissions = 'rcwdl'): string {
 }
 
 describe('a key', () => {
-  test('works in a connection string in any spelling, also without an endpoint beside it', async () => {
+  test('works in a connection string in any letter case, even without a separate endpoint', async () => {
     const spelled = `"DEFAULTENDPOINTSPROTOCOL=https; accountname=${azurite.account};AccountKey=${azurite.key};blobendpoint=${azurite.endpoint}/;"\n`;
     await works(open({ endpoint: undefined, connectionString: secret(spelled) }));
     vi.stubEnv('AZURE_STORAGE_CONNECTION_STRING', spelled);
     await works(open({ endpoint: undefined }));
   });
 
-  test('that was changed is read again, and a wrong one is not tried again', async () => {
+  test('is re-read after it changed, and a wrong key is not retried', async () => {
     let key = Buffer.alloc(64, 'old').toString('base64');
     const store = open({ accountKey: { origin: 'test', read: () => key } });
     const refused = await store.check(0, { signal }).catch((error: unknown) => error);
@@ -81,12 +81,12 @@ describe('a key', () => {
 });
 
 describe('a SAS token', () => {
-  test('works with the question mark of the portal, and as a whole address', async () => {
+  test('works with the leading question mark from the portal, and as a complete URL', async () => {
     await works(open({ sasToken: secret(`?${sas(-5, 60)}`) }));
     await works(open({ sasToken: secret(`${azurite.endpoint}/${CONTAINER}?${sas(-5, 60)}`) }));
   });
 
-  test('that expired or is not valid yet is named with its time, and not shown', async () => {
+  test('that has expired or is not valid yet is reported with its time, and not revealed', async () => {
     const expired = sas(-120, -60);
     const error = await open({ sasToken: secret(expired) })
       .check(0, { signal })
@@ -101,7 +101,7 @@ describe('a SAS token', () => {
     await expect(open({ sasToken: secret(sas(60, 120)) }).check(0, { signal })).rejects.toThrow(/valid only from 2/);
   });
 
-  test('without the right to write is told which permissions it lacks', async () => {
+  test('without write permission gets a hint that lists the required permissions', async () => {
     const store = open({ sasToken: secret(sas(-5, 60, 'rl')) });
     await store.check(0, { signal });
     await expect(store.put('x', Buffer.from('x'), { signal })).rejects.toMatchObject({
@@ -114,7 +114,7 @@ describe('a SAS token', () => {
 describe('an identity', () => {
   const TENANT = '11111111-2222-3333-4444-555555555555';
 
-  test('of a workload in Kubernetes logs in with the token of its service account', async () => {
+  test('of a Kubernetes workload authenticates with its service account token', async () => {
     const file = join(folder, 'token');
     writeFileSync(file, 'a-token-of-kubernetes');
     vi.stubEnv('AZURE_FEDERATED_TOKEN_FILE', file);
@@ -129,7 +129,7 @@ describe('an identity', () => {
     expect(entra.requests.at(-1)!.fields['client_id']).toBe('of-the-store');
   });
 
-  test('with a client secret works outside of Azure, and the reason of a refusal is told', async () => {
+  test('with a client secret works outside of Azure, and the reason for a rejection is reported', async () => {
     vi.stubEnv('AZURE_CLIENT_SECRET', 'a-secret');
     vi.stubEnv('AZURE_TENANT_ID', TENANT);
     vi.stubEnv('AZURE_CLIENT_ID', 'application');
@@ -143,7 +143,7 @@ describe('an identity', () => {
     });
   });
 
-  test('of App Service comes from the service on the machine, past any proxy', async () => {
+  test('of App Service comes from the local identity endpoint, bypassing any proxy', async () => {
     vi.stubEnv('HTTP_PROXY', 'http://127.0.0.1:9');
     vi.stubEnv('IDENTITY_ENDPOINT', `${entra.machine}/msi/token`);
     vi.stubEnv('IDENTITY_HEADER', 'header');
@@ -153,7 +153,7 @@ describe('an identity', () => {
     onTestFinished(() => entra.refuse(undefined));
     await expect(open({ clientId: 'unknown' }).check(0, { signal })).rejects.toMatchObject({
       code: 'store-denied',
-      message: expect.stringMatching(/no key or SAS token, and this machine gives no identity: .*Identity not found/),
+      message: expect.stringMatching(/no key or SAS token, and no managed identity is available on this host: .*Identity not found/),
       hint: expect.stringContaining('accountKeyFile'),
     });
   });
@@ -198,11 +198,11 @@ describe('TLS to Azure', () => {
       true,
       /expired/i,
     ],
-    ['a certificate for another name', { commonName: 'blob', names: ['blob.example.test'] }, true, /altname|does not match/i],
-    ['an unknown authority', { commonName: 'blob', names: NAMES }, false, /unable to|self.signed/i],
-  ])('%s is named, is not tried again, and no request is sent', async (_, issue, ours, message) => {
+    ['a certificate for a different name', { commonName: 'blob', names: ['blob.example.test'] }, true, /altname|does not match/i],
+    ['an unknown CA', { commonName: 'blob', names: NAMES }, false, /unable to|self.signed/i],
+  ])('%s is reported and not retried, and no request is sent', async (_, issue, ours, message) => {
     let requests = 0;
-    const { certificate: cert, key } = (ours ? certificates.authority : createAuthority('a stranger')).issue(issue);
+    const { certificate: cert, key } = (ours ? certificates.authority : createAuthority('a foreign CA')).issue(issue);
     const server = createServer({ cert, key }, (_request, response) => {
       requests++;
       response.end();
@@ -221,7 +221,7 @@ describe('TLS to Azure', () => {
     expect(requests).toBe(0);
   });
 
-  test('a proxy carries the connection and sees nothing of it', async () => {
+  test('a proxy tunnels the connection without seeing its content', async () => {
     const asked: string[] = [];
     const proxy = createHttpServer().on('connect', (request, socket, head) => {
       asked.push(request.url ?? '');
@@ -239,7 +239,7 @@ describe('TLS to Azure', () => {
     expect(new Set(asked)).toEqual(new Set([new URL(azurite.endpoint).host]));
   });
 
-  test('an authority that is replaced on disk is read again', async () => {
+  test('a CA file that is replaced on disk is re-read', async () => {
     const caFile = join(folder, 'rotated.crt');
     copyFileSync(certificates.strangeCaFile, caFile);
     const store = open({ accountKey: secret(azurite.key), caFile });

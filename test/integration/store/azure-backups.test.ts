@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** A whole life of backups in Azure, as operators run it. */
+/** Runs the full lifecycle of backups in Azure, as an operator would. */
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -15,7 +15,7 @@ beforeAll(async () => {
   folder = temporaryFolder('azure-backups');
   [cluster, azurite] = await Promise.all([startCluster({ minor: '3.6' }), startAzurite()]);
   await azurite.createContainer('etcd');
-  // Above 8 MiB, so that it goes up in blocks.
+  // The database exceeds 8 MiB, so that it is uploaded in blocks.
   await cluster.fill({ keys: 1000, valueBytes: 10_000, prefix: '/data/', compressible: false });
   await cluster.etcdctl(['put', '/app/settings', 'as it was']);
 });
@@ -36,7 +36,7 @@ test('a backup in Azure is listed, verified, read, pruned and restored', async (
     expect(stdout + stderr).not.toContain(azurite.key);
     return stdout;
   };
-  expect(await run('config', 'check', '--connect')).toContain('offsite (azure://etcd/production): works');
+  expect(await run('config', 'check', '--connect')).toContain('offsite (azure://etcd/production): OK');
   await run('backup');
   await run('backup');
   expect(await run('list')).toContain('offsite');

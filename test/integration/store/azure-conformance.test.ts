@@ -17,7 +17,7 @@ async function container(name: string, prefix: string): Promise<StoreUnderTest> 
   const store = openAzureStore(azurite.storeConfig(name, prefix), { logger: silentLogger });
   return {
     store,
-    // Blocks that were not committed are no blobs, and Azure removes them by itself.
+    // Uncommitted blocks are not blobs, and Azure removes them automatically.
     async leftovers() {
       const blobs = await Array.fromAsync(client.listBlobsFlat({ includeSnapshots: true }));
       const objects = new Set((await Array.fromAsync(store.list('', { signal: new AbortController().signal }))).map(({ key }) => key));

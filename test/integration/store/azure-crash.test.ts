@@ -14,7 +14,7 @@ import { carryOutHere, contentOf, type Order } from './child.ts';
 import { crashAt } from './run-child.ts';
 
 const CONTAINER = 'crashes';
-/** Two blocks. */
+/** An upload of this size takes two blocks. */
 const IN_BLOCKS = 9 * 1024 * 1024;
 const { signal } = new AbortController();
 let azurite: Azurite;
@@ -39,7 +39,7 @@ test.each<[CrashPoint, number, boolean]>([
   ['after-complete', IN_BLOCKS, true],
   ['before-complete', 1000, false],
   ['after-complete', 1000, true],
-])('an upload to Azure whose process is killed at %s of %i bytes leaves the whole blob or none', async (point, bytes, visible) => {
+])('an upload to Azure whose process is killed at %s of %i bytes leaves the complete blob or none', async (point, bytes, visible) => {
   const key = dataKey('prod', newId(new Date(), randomBytes), 'none');
   const order: Order = { store: azurite.storeConfig(CONTAINER), secretKey: azurite.key, how: 'upload', key, bytes, spoolFolder };
   expect(crashAt(point, order)).toBe(true);

@@ -1,4 +1,4 @@
-/** What can go wrong on the way to Azure and in it. The rules of the proxy name the requests of S3, so paths tell Azure's apart. */
+/** Tests faults of the network and of Azure. The proxy rules use S3 operation names, so Azure requests are distinguished by path. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,13 +16,13 @@ import { createSpool, wholeSpool } from './growing.ts';
 
 const CONTAINER = 'faults';
 const BLOCK = 256 * 1024;
-/** Two blocks. */
+/** An upload of this size takes two blocks. */
 const LARGE = BLOCK + 100_000;
 const { signal } = new AbortController();
 const content = seeded(7).fill(Buffer.alloc(LARGE));
 const small = seeded(8).fill(Buffer.alloc(10_000));
 
-/** For calls that get no answer: nothing else waits for a time-out, and a busy machine may stand still for a second. */
+/** For calls that get no response. No other test waits for a timeout, and a busy host may stall for a second. */
 const HASTY = { requestTimeoutMs: 1_000, retries: 9 };
 
 let azurite: Azurite;
@@ -48,7 +48,7 @@ async function read(key: string): Promise<Buffer> {
   return Buffer.concat(await Array.fromAsync(store.stream(key, { signal })));
 }
 
-/** An error as Azure sends it; that of a HEAD has only headers. */
+/** Builds an error as Azure sends it. The response to a HEAD request has only headers. */
 function azureError(status: number, code: string, headers: Record<string, string> = {}): Extract<FaultAction, { status: number }> {
   return { status, code, headers: { 'x-ms-error-code': code, ...headers } };
 }
@@ -135,7 +135,7 @@ const ANSWERS: readonly [number, string][] = [
 describe.each(Object.entries(USES))('%s', (name, { only, run }) => {
   const inFlight = name === 'Put Block' ? 2 : 1;
 
-  test.each(ANSWERS)('%i %s is tried again, and the result is right', async (status, code) => {
+  test.each(ANSWERS)('%i %s is retried, and the result is correct', async (status, code) => {
     const action = azureError(status, code);
     const [before, after] = [proxy.fail({ ...only, action }), proxy.fail({ ...only, action: { ...action, after: true } })];
     await run();
@@ -143,7 +143,7 @@ describe.each(Object.entries(USES))('%s', (name, { only, run }) => {
   });
 
   test.each(['reset-before', 'reset-after', 'stall', 'stall-after'] as const)(
-    '%s is tried again, and the result is right',
+    '%s is retried, and the result is correct',
     async (action) => {
       store = open(action.startsWith('stall') ? HASTY : {});
       const rule = proxy.fail({ ...only, action });
@@ -153,13 +153,13 @@ describe.each(Object.entries(USES))('%s', (name, { only, run }) => {
     },
   );
 
-  test('403 is not tried again, and the missing right is named', async () => {
+  test('403 is not retried, and the hint names the missing role', async () => {
     const rule = proxy.fail({ ...only, times: 99, action: azureError(403, 'AuthorizationPermissionMismatch') });
     await expect(run()).rejects.toMatchObject({ code: 'store-denied', hint: expect.stringContaining('Storage Blob Data Contributor') });
     expect(rule.hits).toBeLessThanOrEqual(inFlight);
   });
 
-  test('an outage that does not end is an error that counts the attempts', async () => {
+  test('a permanent outage causes an error that reports the number of attempts', async () => {
     const rule = proxy.fail({ ...only, times: 99, action: azureError(503, 'ServerBusy') });
     await expect(run()).rejects.toMatchObject({
       code: 'store-unavailable',
@@ -171,7 +171,7 @@ describe.each(Object.entries(USES))('%s', (name, { only, run }) => {
 });
 
 describe('a blob becomes visible', () => {
-  test('only by the commit: when that never succeeds, there is nothing', async () => {
+  test('only on commit, so a commit that never succeeds leaves nothing', async () => {
     proxy.fail({ ...USES['Put Block List']!.only, times: 99, action: azureError(500, 'InternalError') });
     const key = newKey();
     await expect(upload(key)).rejects.toMatchObject({ code: 'store-unavailable' });
@@ -179,12 +179,12 @@ describe('a blob becomes visible', () => {
     expect(await Array.fromAsync(store.list(key, { signal }))).toEqual([]);
   });
 
-  test.each(['Put Blob', 'Put Block List'])('and counts as stored when every answer to %s was lost', async (name) => {
+  test.each(['Put Blob', 'Put Block List'])('and counts as stored when every response to %s was lost', async (name) => {
     proxy.fail({ ...USES[name]!.only, times: 4, action: 'reset-after' });
     await USES[name]!.run();
   });
 
-  test('but never in the place of one that came first', async () => {
+  test('but never replaces a blob that was written first', async () => {
     const key = newKey();
     const accepted = Promise.withResolvers<void>();
     const done = store.upload(key, spool(), { signal, accepted: accepted.promise });
@@ -201,14 +201,17 @@ describe('a blob becomes visible', () => {
   });
 });
 
-describe('bytes on their way', () => {
-  test.each(['Put Block', 'Put Blob'])('a byte flipped on the way up (%s) is noticed by the server and sent again', async (name) => {
-    const rule = proxy.fail({ ...USES[name]!.only, action: 'flip-byte' });
-    await USES[name]!.run();
-    expect(rule.hits).toBe(1);
-  });
+describe('data in transit', () => {
+  test.each(['Put Block', 'Put Blob'])(
+    'a byte flipped during an upload (%s) is detected by the server, and the data is resent',
+    async (name) => {
+      const rule = proxy.fail({ ...USES[name]!.only, action: 'flip-byte' });
+      await USES[name]!.run();
+      expect(rule.hits).toBe(1);
+    },
+  );
 
-  test.each([0.01, 0.5, 0.99])('a download that breaks off or stalls at %d is requested again', async (share) => {
+  test.each([0.01, 0.5, 0.99])('a download that is cut off or stalls at %d is retried', async (share) => {
     store = open(HASTY);
     for (const action of [{ shortRead: Math.floor(LARGE * share) }, { stallAt: Math.floor(LARGE * share) }] as FaultAction[]) {
       const rule = proxy.fail({ ...USES['Get Blob']!.only, action });
@@ -220,19 +223,19 @@ describe('bytes on their way', () => {
     store = open();
   });
 
-  test('a download that always breaks off ends with an error', async () => {
+  test('a download that is always cut off fails with an error', async () => {
     proxy.fail({ ...USES['Get Blob']!.only, times: 99, action: { shortRead: 0 } });
     await expect(read('fixed/large')).rejects.toMatchObject({ code: 'store-unavailable' });
   });
 
-  test.each(['Get Blob', 'Put Block'])('%s with a few bytes per second is a time-out, not an endless wait', async (name) => {
+  test.each(['Get Blob', 'Put Block'])('%s at a few bytes per second times out instead of waiting indefinitely', async (name) => {
     store = open({ retries: 1, requestTimeoutMs: 500 }, { minRate: 8 << 20 });
     proxy.fail({ ...USES[name]!.only, times: 99, action: { drip: 1 } });
     await expect(USES[name]!.run()).rejects.toMatchObject({ code: 'timeout' });
     store = open();
   });
 
-  test('a reader that is slow itself is not taken for a slow store', async () => {
+  test('a slow reader is not mistaken for a slow store', async () => {
     store = open(HASTY);
     const blocks: Buffer[] = [];
     for await (const block of store.stream('fixed/large', { signal })) {
@@ -243,7 +246,7 @@ describe('bytes on their way', () => {
     store = open();
   });
 
-  test('a blob that was cut, replaced while it is read, or is gone, is named', async () => {
+  test('a blob that was truncated, replaced during the read, or deleted is reported as such', async () => {
     const key = newKey();
     const length = 5 << 20;
     const raw = container.getBlockBlobClient(`backups/${key}`);
@@ -253,7 +256,7 @@ describe('bytes on their way', () => {
     });
     const patient = open({ retries: 1_000 }, { firstPauseMs: 20, longestPauseMs: 20 });
     const reader = patient.stream(key, { signal })[Symbol.asyncIterator]();
-    // The second piece is requested at once, but arrives at the server when the blob is another one.
+    // The second range is requested immediately, but reaches the server only after the blob was replaced.
     const replaced = proxy.fail({ verb: 'Get', path: key, nth: 2, times: 1_000, action: 'reset-before' });
     await reader.next();
     await raw.upload(Buffer.alloc(length, 1), length);
@@ -294,7 +297,7 @@ describe('a delete', () => {
     expect(await store.delete(key, { signal })).toEqual({ outcome: 'deleted' });
   });
 
-  test('keeps a blob with snapshots, which another program made', async () => {
+  test('keeps a blob with snapshots that another tool created', async () => {
     const key = newKey();
     await store.put(key, small, { signal });
     await container.getBlobClient(`backups/${key}`).createSnapshot();
@@ -303,7 +306,7 @@ describe('a delete', () => {
   });
 
   test.each([
-    ['BlobImmutableDueToPolicy', /refuses/],
+    ['BlobImmutableDueToPolicy', /rejects the deletion/],
     ['BlobImmutableDueToLegalHold', /legal hold/],
   ])('keeps a blob that the policy of its container protects: %s', async (code, reason) => {
     const key = newKey();
@@ -312,7 +315,7 @@ describe('a delete', () => {
     expect(await store.delete(key, { signal })).toEqual({ outcome: 'kept', until: undefined, reason: expect.stringMatching(reason) });
   });
 
-  test('keeps a blob with a policy of its own until its date, without a request to delete it', async () => {
+  test('keeps a blob with its own policy until that expires, without sending a delete request', async () => {
     const until = new Date(Math.floor(Date.now() / 1000 + 3600) * 1000);
     const policy = { 'x-ms-immutability-policy-until-date': until.toUTCString(), 'x-ms-immutability-policy-mode': 'locked' };
     proxy.fail({ verb: 'Head', action: { status: 200, code: '', headers: policy } });
@@ -321,7 +324,7 @@ describe('a delete', () => {
     expect(proxy.count('Delete')).toBe(before);
   });
 
-  test('leaves the name free, also when the account keeps deleted blobs for some days', async () => {
+  test('frees the name, even if the account retains deleted blobs for some days', async () => {
     await azurite.client.setProperties({ deleteRetentionPolicy: { enabled: true, days: 7 } });
     const key = newKey();
     for (const body of [small, content]) {
@@ -337,14 +340,14 @@ describe('a delete', () => {
 });
 
 describe('the service', () => {
-  test('is given the time that it asks for with Retry-After', async () => {
+  test('is given the time that it requests with Retry-After', async () => {
     proxy.fail({ verb: 'Head', action: azureError(503, 'ServerBusy', { 'retry-after': '1' }) });
     const start = performance.now();
     await store.head('fixed/large', { signal });
     expect(performance.now() - start).toBeGreaterThan(999);
   });
 
-  test('works again at once after a long outage', async () => {
+  test('works again immediately after a long outage', async () => {
     for (let i = 0; i < 20; i++) {
       proxy.fail({ verb: 'Head', times: 99, action: azureError(503, 'ServerBusy') });
       // oxlint-disable-next-line no-await-in-loop -- an outage is a sequence
@@ -355,13 +358,13 @@ describe('the service', () => {
     expect(await store.head('fixed/large', { signal })).toMatchObject({ size: LARGE });
   });
 
-  test('that disagrees about the time shows that a clock is wrong', async () => {
+  test('that reports a different time causes an error about clock skew', async () => {
     const date = 'Thu, 01 Jan 2026 00:00:00 GMT';
     proxy.fail({ verb: 'Head', times: 9, action: azureError(403, 'AuthenticationFailed', { date }) });
     await expect(store.head('x', { signal })).rejects.toMatchObject({ code: 'store-denied', message: expect.stringContaining('clock') });
   });
 
-  test('names a container that is being deleted, and one that does not exist', async () => {
+  test('reports a container that is being deleted, and one that does not exist', async () => {
     proxy.fail({ verb: 'Get', times: 99, action: azureError(409, 'ContainerBeingDeleted') });
     await expect(store.check(0, { signal })).rejects.toMatchObject({
       code: 'store-unavailable',
@@ -372,13 +375,15 @@ describe('the service', () => {
     const absent = open({ container: 'no-such-container' });
     await expect(absent.check(0, { signal })).rejects.toMatchObject({
       code: 'store-unavailable',
-      message: expect.stringContaining('no such container'),
+      message: expect.stringContaining('the container does not exist'),
     });
-    await expect(absent.put('x', small, { signal })).rejects.toMatchObject({ message: expect.stringContaining('no such container') });
+    await expect(absent.put('x', small, { signal })).rejects.toMatchObject({
+      message: expect.stringContaining('the container does not exist'),
+    });
     await absent.close();
   });
 
-  test('says that an archived blob needs another tier first', async () => {
+  test('reports that an archived blob must first move to a different tier', async () => {
     const key = newKey();
     const cold = open({ accessTier: 'Archive' });
     await cold.upload(key, spool(), { signal });
@@ -389,7 +394,7 @@ describe('the service', () => {
   });
 });
 
-test('memory is a fixed set of buffers: never more than two blocks are under way', async () => {
+test('an upload uses a fixed set of buffers, with at most two blocks in flight', async () => {
   await using fresh = await startS3FaultProxy(azurite.endpoint);
   const other = open({ endpoint: `${fresh.url}/${azurite.account}` });
   await other.upload(newKey(), spool(Buffer.alloc(6 * BLOCK)), { signal });

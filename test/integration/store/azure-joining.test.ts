@@ -4,14 +4,14 @@ import { deletedObjects } from '../../../src/doctor/backups/keeps-deleted.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { startAzurite } from '../../support/azurite.ts';
 
-test('small files of changes can be joined in a container without versions, but not in one that does not answer', async () => {
+test('small change log segments can be joined in a container without versioning, but not in one that cannot be queried', async () => {
   await using azurite = await startAzurite();
   const container = await azurite.createContainer('plain');
   await container.uploadBlockBlob('backups/any', 'x', 1);
   const tools = { logger: silentLogger, signal: AbortSignal.timeout(20_000) };
   expect(await deletedObjects(azurite.storeConfig('plain'), tools)).toEqual({ stay: false });
   expect(await deletedObjects(azurite.storeConfig('missing', 'backups', { retries: 0 }), tools)).toEqual({ stay: true });
-  // A token for one container can never read the settings of the container.
+  // A SAS token for one container can never read that container's settings.
   const values = { containerName: 'plain', permissions: ContainerSASPermissions.parse('rcwdl'), expiresOn: new Date(Date.now() + 600_000) };
   const sas = generateBlobSASQueryParameters(values, new StorageSharedKeyCredential(azurite.account, azurite.key)).toString();
   const sasToken = { origin: 'test', read: () => sas };

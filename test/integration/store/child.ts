@@ -1,6 +1,6 @@
 /**
- * One write in a process of its own, to be killed, or to run on a disk of its own. Its only argument is an {@link Order} as JSON;
- * it prints a {@link Report} as JSON, if it lives to do so.
+ * Performs one write in a separate process, which can be killed or given its own disk. The only argument is an {@link
+ * Order} as JSON. If the process survives, it prints a {@link Report} as JSON.
  */
 import { mkdirSync, statfsSync, writeFileSync } from 'node:fs';
 import { flushCompileCache } from 'node:module';
@@ -13,27 +13,27 @@ import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { seeded } from '../../support/random.ts';
 import { wholeSpool } from './growing.ts';
 
-/** Nothing is remembered from one order to the next. */
+/** No state is kept between operations. */
 const NO_STATE = '/dev/null/state';
 
 export interface Order {
-  /** Without its secrets, which cannot be written as JSON. */
+  /** The configuration has no secrets, because they cannot be serialized as JSON. */
   readonly store: StoreConfig;
   readonly accessKey?: string;
   readonly secretKey?: string;
   readonly how: 'check' | 'put' | 'upload';
   readonly key: string;
   readonly bytes: number;
-  /** Folder of the spool; default: the store's own. */
+  /** The spool directory defaults to that of the store. */
   readonly spoolFolder?: string;
-  /** Fills the disk first until only so many bytes are free. */
+  /** Fills the disk first, until only this many bytes are free. */
   readonly leaveFree?: number;
   readonly umask?: number;
 }
 
 export type Report = { readonly ok: true } | { readonly ok: false; readonly code: string; readonly message: string };
 
-/** The content that an order of that length writes. */
+/** Returns the content that an operation of this length writes. */
 export function contentOf(bytes: number): Buffer {
   return seeded(bytes).fill(Buffer.alloc(bytes));
 }
@@ -42,7 +42,7 @@ if (import.meta.main) {
   process.stdout.write(JSON.stringify(await carryOutHere(JSON.parse(process.argv[2] ?? '') as Order)));
 }
 
-/** The same in the process that asks. */
+/** Runs the operation in the calling process. */
 export function carryOutHere(order: Order): Promise<Report> {
   return perform(order).then(
     (): Report => ({ ok: true }),
@@ -54,7 +54,7 @@ async function perform(order: Order): Promise<void> {
   if (order.umask !== undefined) process.umask(order.umask);
   const { signal } = new AbortController();
   const store = await openStore(configOf(order), { logger: silentLogger, stateDir: NO_STATE });
-  // Node keeps compiled code at the end, which a process that is killed never comes to.
+  // Node saves its compile cache on exit, which a killed process never reaches.
   flushCompileCache();
   if (order.how === 'check') {
     await store.check(order.bytes, { signal });
@@ -84,6 +84,6 @@ function configOf(order: Order): StoreConfig {
 function fillDisk(path: string, leave: number): void {
   mkdirSync(dirname(path), { recursive: true });
   const { bavail, bsize } = statfsSync(path);
-  // The ballast's own folder entry is not counted by tmpfs.
+  // tmpfs does not count the directory entry of the ballast file.
   writeFileSync(join(path, 'ballast'), Buffer.alloc(Math.max(0, bavail * bsize - leave)));
 }

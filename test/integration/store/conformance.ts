@@ -1,4 +1,4 @@
-/** What every store must do; run against a folder and against a real S3 server. */
+/** The conformance suite for all stores. It runs against a directory, a real S3 server and Azurite. */
 import { createHash } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,11 +13,11 @@ import { createSpool, wholeSpool } from './growing.ts';
 
 export interface StoreUnderTest {
   readonly store: Store;
-  /** What is in it beyond objects: temporary files or unfinished uploads. */
+  /** Lists what the store holds besides objects: temporary files or unfinished uploads. */
   leftovers(): Promise<string[]>;
 }
 
-/** Bytes of the large objects: more than two parts of an S3 upload. */
+/** Large objects take more than two parts of an S3 upload. */
 const LARGE = 20 * 1024 * 1024 + 12_345;
 const signal = new AbortController().signal;
 
@@ -26,7 +26,7 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
     let store: Store;
     let leftovers: () => Promise<string[]>;
     let scratch: string;
-    // Spools belong to whoever writes them until they are published, so those of failed uploads stay.
+    // A spool belongs to its writer until it is published, so the spools of failed uploads remain.
     const spools = new Set<string>();
 
     beforeAll(async () => {
@@ -39,14 +39,14 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
       await store?.close();
     });
 
-    /** Where a job would put its spool for this store. */
+    /** Returns the path where a job would put its spool for this store. */
     const spoolPath = (): string => {
       const name = temporaryName();
       spools.add(name);
       return join(store.spoolFolder ?? scratch, name);
     };
 
-    test('what was put is read back, whole and in ranges', async () => {
+    test('an object is read back completely and in ranges', async () => {
       const body = Buffer.from('0123456789');
       const stored = await store.put('basic/one', body, { signal });
       expect(stored).toEqual({ key: 'basic/one', size: 10, crc32: crc32(body).toString(16).padStart(8, '0'), confirmed: 'checksum' });
@@ -56,7 +56,7 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
       expect(await store.get('basic/one', { signal, range: { offset: 9, length: 0 } })).toEqual(Buffer.alloc(0));
     });
 
-    test('a range beyond the end is an error, never silently shorter', async () => {
+    test('a range beyond the end is an error, never a short read', async () => {
       await store.put('basic/short', Buffer.from('0123456789'), { signal });
       for (const range of [
         { offset: 8, length: 3 },
@@ -67,13 +67,13 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
       }
     });
 
-    test('more than may be held in memory is refused before it is read', async () => {
+    test('an object larger than maxLength is refused before it is read', async () => {
       await store.put('basic/limit', Buffer.alloc(100), { signal });
       await expect(store.get('basic/limit', { signal, maxLength: 99 })).rejects.toMatchObject({ code: 'refused' });
       expect(await store.get('basic/limit', { signal, maxLength: 100 })).toHaveLength(100);
     });
 
-    test('an empty object is an object', async () => {
+    test('an empty object can be stored and read', async () => {
       await store.put('basic/empty', Buffer.alloc(0), { signal });
       expect(await store.get('basic/empty', { signal })).toHaveLength(0);
       expect(await store.head('basic/empty', { signal })).toMatchObject({ size: 0 });
@@ -87,12 +87,12 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
       expect((await store.get('basic/once', { signal })).toString()).toBe('first');
     });
 
-    test('of two writers of one key exactly one succeeds', async () => {
+    test('exactly one of two concurrent writers of a key succeeds', async () => {
       const outcomes = await Promise.allSettled(['a', 'b'].map((text) => store.put('basic/race', Buffer.from(text), { signal })));
       expect(outcomes.filter((outcome) => outcome.status === 'fulfilled')).toHaveLength(1);
     });
 
-    test('head tells size and time, and nothing of what is absent', async () => {
+    test('head reports size and time, and returns undefined for a missing object', async () => {
       const before = Date.now() - 2000;
       await store.put('basic/head', Buffer.from('12345'), { signal });
       const head = await store.head('basic/head', { signal });
@@ -101,7 +101,7 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
       expect(await store.head('basic/absent', { signal })).toBeUndefined();
     });
 
-    test('what is absent cannot be read', async () => {
+    test('a missing object cannot be read', async () => {
       await expect(store.get('basic/absent', { signal })).rejects.toMatchObject({ code: 'object-missing' });
       await expect(store.get('absent/absent', { signal, range: { offset: 0, length: 1 } })).rejects.toMatchObject({
         code: 'object-missing',
@@ -109,7 +109,7 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
       await expect(collect(store.stream('basic/absent', { signal }))).rejects.toMatchObject({ code: 'object-missing' });
     });
 
-    test('delete says what it did, twice', async () => {
+    test('delete reports whether the object was deleted or already absent', async () => {
       await store.put('gone/deep/er', Buffer.from('x'), { signal });
       expect(await store.delete('gone/deep/er', { signal })).toEqual({ outcome: 'deleted' });
       expect(await store.delete('gone/deep/er', { signal })).toEqual({ outcome: 'absent' });
@@ -144,7 +144,7 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
       await expect(store.delete(key, { signal })).rejects.toMatchObject(refused);
     });
 
-    test('a listing is in the order of UTF-8 bytes, over folders, each once, from any key on', async () => {
+    test('a listing is in UTF-8 byte order across directories, has no duplicates, and can start after any key', async () => {
       const names = ['l/a-b', 'l/a.b', 'l/a/b', 'l/a/c/d', 'l/a0', 'l/b', 'l/ﾮ', 'l/🦊', 'l/Z', 'la/x', 'l!'];
       for (const name of names) await store.put(name, Buffer.from(name), { signal });
       const sorted = names.filter((name) => name.startsWith('l/')).sort(compareKeys);
@@ -158,7 +158,7 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
       expect(await keys(store.list('nothing/', { signal }))).toEqual([]);
     });
 
-    test('a listing of more than 1000 objects is whole', async () => {
+    test('a listing of more than 1000 objects is complete', async () => {
       const names = Array.from({ length: 1101 }, (_, i) => `many/${String(i).padStart(5, '0')}`);
       for (let i = 0; i < names.length; i += 50) {
         // oxlint-disable-next-line no-await-in-loop -- fifty at a time
@@ -168,7 +168,7 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
       expect(await keys(store.list('many/', { signal, startAfter: 'many/00999' }))).toHaveLength(101);
     });
 
-    test('a file is uploaded while it grows, and visible only when it is whole and accepted', async () => {
+    test('a file is uploaded while it grows, and is visible only when it is complete and accepted', async () => {
       const content = seeded(1).fill(Buffer.alloc(LARGE));
       const spool = createSpool(spoolPath(), LARGE + 1000);
       const accepted = Promise.withResolvers<void>();
@@ -199,7 +199,7 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
       expect(await leftovers()).not.toContain(basename(spool.source.path));
     });
 
-    test.each([1, 8 * 1024 * 1024, 16 * 1024 * 1024])('a file of %i bytes arrives whole', async (length) => {
+    test.each([1, 8 * 1024 * 1024, 16 * 1024 * 1024])('a file of %i bytes arrives intact', async (length) => {
       const content = seeded(length).fill(Buffer.alloc(length));
       const key = `up/exact-${length}`;
       await store.upload(key, wholeSpool(spoolPath(), content), { signal });
@@ -232,7 +232,7 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
       await expectNothing('up/refused');
     });
 
-    test('an upload waits for acceptance no longer than its signal', async () => {
+    test('an upload stops waiting for acceptance when its signal is aborted', async () => {
       const stop = new AbortController();
       const source = wholeSpool(spoolPath(), Buffer.alloc(10));
       const done = store.upload('up/waits', source, { signal: stop.signal, accepted: new Promise(() => {}) });
@@ -240,20 +240,20 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>)
       await expect(done).rejects.toThrow('enough');
     });
 
-    test('bytes that the spool gives back differently are noticed', async () => {
+    test('a spool that does not match its checksum is detected', async () => {
       const source = wholeSpool(spoolPath(), Buffer.alloc(LARGE));
       const lying = { ...source, available: LARGE, finished: Promise.resolve({ length: LARGE, sha256: '', crc32: 'deadbeef' }) };
       await expect(store.upload('up/rotten', lying, { signal })).rejects.toMatchObject({ code: 'verification-failed' });
       await expectNothing('up/rotten');
     });
 
-    test('an upload keeps to its rate', async () => {
+    test('an upload respects its rate limit', async () => {
       const start = performance.now();
       await store.upload('up/slow', wholeSpool(spoolPath(), Buffer.alloc(500_000)), { signal, maxRate: 1_000_000 });
       expect(performance.now() - start).toBeGreaterThan(450);
     });
 
-    test('nothing is done with a signal that is aborted already', async () => {
+    test('a call with an already aborted signal does nothing', async () => {
       const aborted = AbortSignal.abort(new Error('too late'));
       await expect(store.put('late/put', Buffer.alloc(1), { signal: aborted })).rejects.toThrow('too late');
       await expect(store.get('basic/one', { signal: aborted })).rejects.toThrow('too late');

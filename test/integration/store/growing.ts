@@ -3,7 +3,7 @@ import { closeSync, openSync, writeSync } from 'node:fs';
 import { crc32 } from 'node:zlib';
 import type { GrowingFile } from '../../../src/store/types.ts';
 
-/** A spool whose writer is the test. */
+/** A spool that the test writes to. */
 export interface TestSpool {
   readonly source: GrowingFile;
   write(bytes: Buffer): void;
@@ -69,7 +69,7 @@ export function createSpool(path: string, maxLength: number): TestSpool {
   };
 }
 
-/** A spool that is whole already. */
+/** Creates a spool that is already complete. */
 export function wholeSpool(path: string, content: Buffer): GrowingFile {
   const spool = createSpool(path, content.length);
   spool.write(content);

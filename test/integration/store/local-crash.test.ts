@@ -22,7 +22,7 @@ const VISIBLE_FROM = POINTS.indexOf('after-rename');
 const BYTES = 3_000_000;
 const { signal } = new AbortController();
 
-describe('fault 18: a local store whose process is killed', () => {
+describe('a local store whose process is killed', () => {
   const ways = {
     put: { how: 'put', points: POINTS.filter((point) => point !== 'first-byte' && point !== 'mid') },
     'upload by hard link': { how: 'upload', points: POINTS.filter((point) => point !== 'open-tmp') },
@@ -30,7 +30,7 @@ describe('fault 18: a local store whose process is killed', () => {
   } as const;
 
   for (const [way, { how, points }] of Object.entries(ways)) {
-    test.each(points)(`at %s of ${way}: the whole object or none, and the sweep takes the rest`, async (point: CrashPoint) => {
+    test.each(points)(`at %s of ${way} has the complete object or none, and the sweep removes the leftovers`, async (point: CrashPoint) => {
       const folder = temporaryFolder('crash');
       onTestFinished(() => removeFolder(folder));
       const spool = join(folder, 'spool');
@@ -51,7 +51,7 @@ describe('fault 18: a local store whose process is killed', () => {
       expect(found === undefined).toBe(!visible);
       if (visible) expect((await store.get(order.key, { signal })).equals(contentOf(BYTES))).toBe(true);
 
-      // No age is needed: the writer is certainly dead.
+      // The age does not matter, because the writer is known to be dead.
       const { removed } = await store.sweep({ signal, olderThanMs: 3_600_000, now: new Date() });
       expect(removed).toHaveLength(1);
       expect(readdirSync(join(path, '.tmp'))).toEqual([]);

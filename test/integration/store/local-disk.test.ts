@@ -31,44 +31,44 @@ const order = (how: Order['how'], changes: Partial<Order> = {}): Order => ({
   ...changes,
 });
 
-describe.runIf(canMount)('a disk of its own', () => {
+describe.runIf(canMount)('a store on its own disk', () => {
   test.each([
     ['the first byte', 0],
     ['the middle', BYTES / 2],
     ['the last byte', BYTES - 1],
-  ])('fault 20: no room left at %s ends the write with path, free and needed bytes, and nothing stays', (_, leaveFree) => {
+  ])('a write that runs out of space at %s fails with the path and the free and needed bytes, and leaves nothing', (_, leaveFree) => {
     for (const how of ['put', 'upload'] as const) {
       const { report, names } = carryOutMounted(order(how, { leaveFree, spoolFolder: spool }), disk, 'size=1m');
       expect(report).toMatchObject({ ok: false, code: 'disk-full' });
-      expect((report as { message: string }).message).toMatch(new RegExp(`${disk} has no room: \\d+ bytes free, ${BYTES} needed`));
+      expect((report as { message: string }).message).toMatch(new RegExp(`${disk} is out of space: \\d+ bytes free, ${BYTES} needed`));
       expect(names).toEqual([join(disk, 'ballast')]);
     }
   });
 
-  test('fault 20: too little room is found before anything is written', () => {
+  test('insufficient space is detected before anything is written', () => {
     const { report } = carryOutMounted(order('check', { bytes: 2_000_000 }), disk, 'size=1m');
     expect(report).toMatchObject({ ok: false, code: 'disk-full' });
     expect((report as { message: string }).message).toMatch(/bytes free, 2000000 needed/);
     expect(carryOutMounted(order('check'), disk, 'size=1m').report).toEqual({ ok: true });
   });
 
-  test('fault 22: a read-only file system is refused before anything is written', () => {
+  test('a read-only file system is refused before anything is written', () => {
     const readOnly = `mkdir -p ${disk}/.tmp && mount -o remount,ro ${disk}`;
     for (const how of ['check', 'put'] as const) {
       const { report } = carryOutMounted(order(how), disk, 'size=1m', readOnly);
       expect(report).toMatchObject({ ok: false, code: 'store-unavailable' });
-      expect((report as { message: string }).message).toContain(`${disk} lies on a read-only file system`);
+      expect((report as { message: string }).message).toContain(`${disk} is on a read-only file system`);
     }
   });
 });
 
-describe.runIf(canMount)('a disk at the folder of one cluster', () => {
+describe.runIf(canMount)('a disk mounted at the directory of one cluster', () => {
   const storeIn = (path: string): { readonly cluster: string; readonly store: Order['store'] } => {
     mkdirSync(join(folder, path, 'prod'), { recursive: true });
     return { cluster: join(folder, path, 'prod'), store: { type: 'local', name: 'local', path: join(folder, path) } };
   };
 
-  test.each(['put', 'upload'] as const)('takes objects, and no temporary file stays: %s', (how) => {
+  test.each(['put', 'upload'] as const)('accepts objects, and no temporary file remains: %s', (how) => {
     const { cluster, store } = storeIn(`apart-${how}`);
     for (const where of [spool, join(cluster, '../.tmp')]) {
       mkdirSync(where, { recursive: true });
@@ -78,7 +78,7 @@ describe.runIf(canMount)('a disk at the folder of one cluster', () => {
     }
   });
 
-  test('also if it is another mount of the same disk', () => {
+  test('accepts objects even if it is a bind mount of the same disk', () => {
     const { cluster, store } = storeIn('bound');
     mkdirSync(join(folder, 'elsewhere'), { recursive: true });
     const bind = `umount ${cluster} && mount --bind ${join(folder, 'elsewhere')} ${cluster}`;
@@ -86,13 +86,13 @@ describe.runIf(canMount)('a disk at the folder of one cluster', () => {
   });
 });
 
-test('fault 20: a quota counts as a full disk', () => {
+test('an exceeded quota counts as a full disk', () => {
   const report = carryOutLimited(order('put', { key: 'prod/limited' }), 100);
   expect(report).toMatchObject({ ok: false, code: 'disk-full' });
   expect(readdirSync(join(disk, '.tmp'))).toEqual([]);
 });
 
-test.each(['000', '077'])('fault 25: with umask %s files are 0600 and folders 0700', (digits) => {
+test.each(['000', '077'])('with umask %s, files are 0600 and directories 0700', (digits) => {
   const umask = Number.parseInt(digits, 8);
   const path = join(folder, `umask-${digits}`);
   const store = { type: 'local', name: 'local', path } as const;
@@ -102,16 +102,16 @@ test.each(['000', '077'])('fault 25: with umask %s files are 0600 and folders 07
   for (const name of ['a/b/put', 'a/b/copied']) expect(mode(join(path, name))).toBe(0o600);
 });
 
-/** Needs root and a file system with flags, which not every container has. */
+/** This requires root and a file system with attribute flags, which not every container has. */
 function immutable(path: string, on: boolean): boolean {
   return spawnSync('chattr', [on ? '+i' : '-i', path]).status === 0;
 }
 
-test('a file that the file system will not let go is kept, not an error', async ({ skip }) => {
+test('an immutable file is reported as kept, not as an error', async ({ skip }) => {
   const path = mkdtempSync(join(tmpdir(), 'immutable-'));
   const store = openLocalStore({ type: 'local', name: 'local', path });
   await store.put('a/b', Buffer.from('x'), { signal });
-  skip(!immutable(join(path, 'a/b'), true), 'no right to set the immutable flag here');
+  skip(!immutable(join(path, 'a/b'), true), 'no permission to set the immutable flag here');
   try {
     expect(await store.delete('a/b', { signal })).toEqual({
       outcome: 'kept',
@@ -125,10 +125,10 @@ test('a file that the file system will not let go is kept, not an error', async 
   }
 });
 
-test('fault 22: a folder that this user may not write is refused before anything is written', ({ skip }) => {
+test('a directory that this user cannot write to is refused before anything is written', ({ skip }) => {
   const path = mkdtempSync(join(tmpdir(), 'foreign-'));
   chmodSync(path, 0o555);
-  // Root may write anywhere, so it becomes somebody else for this.
+  // Root can write anywhere, so it runs this as a different user.
   const report =
     process.getuid?.() === 0
       ? carryOutAs(65_534, order('check', { store: { type: 'local', name: 'local', path } }))

@@ -12,7 +12,7 @@ beforeAll(async () => {
 });
 afterAll(() => gateway?.stop());
 
-// fault 39: the names of bucket and prefix are as odd as S3 allows.
+// The bucket name and the prefix are as unusual as S3 allows.
 describeStore('S3', () => bucket('a.bucket.with.dots', '/etcd backups/größe 🦊/'));
 
 async function bucket(name: string, prefix: string): Promise<StoreUnderTest> {

@@ -38,7 +38,7 @@ async function unfinished(): Promise<number> {
   return Uploads?.length ?? 0;
 }
 
-describe('fault 31: an upload to S3 whose process is killed', () => {
+describe('an upload to S3 whose process is killed', () => {
   const MULTIPART = 17 * 1024 * 1024;
   const points: readonly [CrashPoint, number, { visible: boolean; left: number }][] = [
     ['first-byte', MULTIPART, { visible: false, left: 0 }],
@@ -51,7 +51,7 @@ describe('fault 31: an upload to S3 whose process is killed', () => {
   ];
 
   test.each(points)(
-    'at %s of %i bytes: the whole object or none, and the sweep takes the rest',
+    'at %s of %i bytes leaves the complete object or none, and the sweep removes the leftovers',
     async (point, bytes, { visible, left }) => {
       const key = dataKey('prod', newId(new Date(), randomBytes), 'none');
       const order: Order = {

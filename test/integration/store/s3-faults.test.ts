@@ -23,13 +23,13 @@ import { createSpool, wholeSpool } from './growing.ts';
 
 const BUCKET = 'faults';
 const PART = 5 * 1024 * 1024;
-/** Two parts. */
+/** An upload of this size takes two parts. */
 const LARGE = PART + 1_000_000;
 const { signal } = new AbortController();
 const content = seeded(7).fill(Buffer.alloc(LARGE));
 const small = seeded(8).fill(Buffer.alloc(100_000));
 
-/** For calls that get no answer: nothing else waits for a time-out, and a busy machine may stand still for a second. More attempts for the same reason. */
+/** For calls that get no response. No other test waits for a timeout. A busy host may stall for a second, so there are more retries. */
 const HASTY = { requestTimeoutMs: 1_000, retries: 9 };
 
 let gateway: Gateway;
@@ -83,7 +83,7 @@ afterAll(async () => {
 });
 beforeEach(() => proxy.clear());
 
-/** What is done so that each verb is used, and that what came of it is right. */
+/** For each S3 operation, a function that triggers it and checks the result. */
 const USES: Partial<Record<S3Verb, (store: Store) => Promise<void>>> = {
   async PutObject(store) {
     const key = newKey();
@@ -129,28 +129,28 @@ const ANSWERS: readonly { status: number; code: string }[] = [
 describe.each(Object.keys(USES) as S3Verb[])('%s', (verb) => {
   const inFlight = verb === 'UploadPart' ? 2 : 1;
 
-  // One function judges the answers for all verbs.
+  // One function classifies the responses of all operations.
   const answers = ['Create', 'UploadPart', 'Complete', 'Get'].includes(verb) ? variants(ANSWERS.slice(0, 2), ANSWERS.slice(2)) : ANSWERS;
 
-  test.each(answers)('fault 27: $status $code is tried again, and the result is right', async (action) => {
+  test.each(answers)('$status $code is retried, and the result is correct', async (action) => {
     const [before, after] = [proxy.fail({ verb, action }), proxy.fail({ verb, action: { ...action, after: true } })];
     await USES[verb]!(store);
     expect([before.hits, after.hits]).toEqual([1, 1]);
   });
 
-  test.each(['reset-before', 'reset-after'] as const)('fault 30: %s is tried again, and the result is right', async (action) => {
+  test.each(['reset-before', 'reset-after'] as const)('%s is retried, and the result is correct', async (action) => {
     const rule = proxy.fail({ verb, action });
     await USES[verb]!(store);
     expect(rule.hits).toBe(1);
   });
 
-  test('fault 33: 403 is not tried again, and named', async () => {
+  test('403 is reported as denied and not retried', async () => {
     const rule = proxy.fail({ verb, times: 99, action: { status: 403, code: 'AllAccessDisabled' } });
     await expect(USES[verb]!(store)).rejects.toMatchObject({ code: 'store-denied' });
     expect(rule.hits).toBeLessThanOrEqual(inFlight);
   });
 
-  test('an outage that does not end is an error that counts the attempts', async () => {
+  test('a permanent outage causes an error that reports the number of attempts', async () => {
     const rule = proxy.fail({ verb, times: 99, action: { status: 503, code: 'SlowDown', message: 'Please reduce your request rate.' } });
     await expect(USES[verb]!(store)).rejects.toMatchObject({
       code: 'store-unavailable',
@@ -163,9 +163,9 @@ describe.each(Object.keys(USES) as S3Verb[])('%s', (verb) => {
   });
 });
 
-// Each waits for time-outs, so they wait together, each with a proxy of its own.
-describe.concurrent.each(Object.keys(USES) as S3Verb[])('%s without an answer', (verb) => {
-  test.each(['stall', 'stall-after'] as const)('fault 30: %s is tried again, and the result is right', async (action) => {
+// These tests wait for timeouts, so they run concurrently, each with its own proxy.
+describe.concurrent.each(Object.keys(USES) as S3Verb[])('%s without a response', (verb) => {
+  test.each(['stall', 'stall-after'] as const)('%s is retried, and the result is correct', async (action) => {
     const own = await startS3FaultProxy(gateway.endpoint);
     const hasty = open(HASTY, {}, own);
     try {
@@ -180,14 +180,14 @@ describe.concurrent.each(Object.keys(USES) as S3Verb[])('%s without an answer', 
 });
 
 describe('completing an upload', () => {
-  test('fault 28: 200 with an error inside is a failure, and is tried again', async () => {
+  test('a 200 response with an error body is a failure, and is retried', async () => {
     const rule = proxy.fail({ verb: 'Complete', times: 2, action: { errorBody200: 'InternalError' } });
     await large();
     expect(rule.hits).toBe(2);
     expect(await unfinished()).toBe(0);
   });
 
-  test('fault 28: when it never is anything else, nothing is visible and nothing stays', async () => {
+  test('if every response has an error body, nothing is visible and nothing remains', async () => {
     proxy.fail({ verb: 'Complete', times: 99, action: { errorBody200: 'InternalError' } });
     const key = newKey();
     await expect(upload(key)).rejects.toMatchObject({ code: 'store-unavailable' });
@@ -196,10 +196,10 @@ describe('completing an upload', () => {
   });
 
   test.each(['reset-after', 'stall-after'] as const)(
-    'an answer that is lost (%s) is settled by looking at the object, without a second try',
+    'a lost response (%s) is resolved by checking the object, without a retry',
     async (action) => {
       proxy.fail({ verb: 'Complete', action });
-      // Patient enough that the server has acted when the time is over.
+      // The timeout is long enough for the server to complete the upload.
       store = open({ ...HASTY, requestTimeoutMs: 3_000 });
       const before = proxy.count('Complete');
       await large();
@@ -208,7 +208,7 @@ describe('completing an upload', () => {
     },
   );
 
-  test('an object that came first is not replaced', async () => {
+  test('an object that was written first is not replaced', async () => {
     const key = newKey();
     const accepted = Promise.withResolvers<void>();
     const done = store.upload(key, spool(), { signal, accepted: accepted.promise });
@@ -221,9 +221,9 @@ describe('completing an upload', () => {
   });
 });
 
-describe('bytes on their way', () => {
+describe('data in transit', () => {
   test.each(['UploadPart', 'PutObject'] as const)(
-    'a byte flipped on the way up (%s) is noticed by the server and sent again',
+    'a byte flipped during an upload (%s) is detected by the server, and the data is resent',
     async (verb) => {
       const rule = proxy.fail({ verb, action: 'flip-byte' });
       await USES[verb]!(store);
@@ -231,7 +231,7 @@ describe('bytes on their way', () => {
     },
   );
 
-  test.each([0.01, 0.5, 0.99])('fault 30: a download that breaks off at %d goes on from there', async (share) => {
+  test.each([0.01, 0.5, 0.99])('a download that is cut off at %d resumes from there', async (share) => {
     store = open(HASTY);
     for (const action of [{ shortRead: Math.floor(LARGE * share) }, { stallAt: Math.floor(LARGE * share) }] as FaultAction[]) {
       const rule = proxy.fail({ verb: 'Get', action });
@@ -245,12 +245,12 @@ describe('bytes on their way', () => {
     store = open();
   });
 
-  test('fault 30: a download that always breaks off at the same place ends with an error', async () => {
+  test('a download that is always cut off at the same offset fails with an error', async () => {
     proxy.fail({ verb: 'Get', times: 99, action: { shortRead: 0 } });
     await expect(collect('fixed/large')).rejects.toMatchObject({ code: 'store-unavailable' });
   });
 
-  test('fault 30: a download of a few bytes per second is a time-out, not a wait for ever', async () => {
+  test('a download at a few bytes per second times out instead of waiting indefinitely', async () => {
     store = open({ requestTimeoutMs: 1_000 });
     proxy.fail({ verb: 'Get', times: 99, action: { drip: 1 } });
     const start = performance.now();
@@ -259,7 +259,7 @@ describe('bytes on their way', () => {
     store = open();
   });
 
-  test('fault 30: an upload of a few bytes per second is a time-out, and leaves nothing', async () => {
+  test('an upload at a few bytes per second times out, and leaves nothing', async () => {
     store = open({ retries: 1, requestTimeoutMs: 1_000 }, { minRate: 8 << 20 });
     proxy.fail({ verb: 'UploadPart', times: 99, action: { drip: 1 } });
     const key = newKey();
@@ -270,7 +270,7 @@ describe('bytes on their way', () => {
     expect(await unfinished()).toBe(0);
   });
 
-  test('a reader that is slow itself is not taken for a slow store', async () => {
+  test('a slow reader is not mistaken for a slow store', async () => {
     store = open(HASTY);
     const blocks: Buffer[] = [];
     for await (const block of store.stream('fixed/large', { signal })) {
@@ -281,7 +281,7 @@ describe('bytes on their way', () => {
     store = open();
   });
 
-  test('fault 36: an object that was cut, replaced while it is read, or is gone, is named', async () => {
+  test('an object that was truncated, replaced during the read, or deleted is reported as such', async () => {
     const key = newKey();
     await store.upload(key, spool(), { signal });
     const raw = (Body: Buffer): Promise<unknown> =>
@@ -303,8 +303,8 @@ describe('bytes on their way', () => {
   });
 });
 
-describe('an upload that ends early', () => {
-  test.each([0, 1, 2])('fault 31: stopped by a signal after %i parts, the multipart upload is aborted', async (parts) => {
+describe('an interrupted upload', () => {
+  test.each([0, 1, 2])('is aborted on the server when a signal stops it after %i parts', async (parts) => {
     const stop = new AbortController();
     const key = newKey();
     let sent = 0;
@@ -321,7 +321,7 @@ describe('an upload that ends early', () => {
     expect(await store.head(key, { signal })).toBeUndefined();
   });
 
-  test('fault 31: when the store does not answer the abort either, giving up is bounded', async () => {
+  test('gives up within a time bound if the store does not respond to the abort either', async () => {
     store = open({}, { abandonMs: 300 });
     proxy.fail({ verb: 'UploadPart', times: 99, action: { status: 403, code: 'AccessDenied' } });
     proxy.fail({ verb: 'Abort', times: 99, action: 'stall' });
@@ -335,7 +335,7 @@ describe('an upload that ends early', () => {
     expect(await unfinished()).toBe(0);
   });
 
-  test('fault 31: the sweep ends what a crash left, and nothing that is younger, foreign or outside our prefix', async () => {
+  test('is aborted by the sweep after a crash, unless it is recent, foreign or outside our prefix', async () => {
     const id = '20261122T100000123Z-k3f9qa';
     const keys = [`backups/prod/${id}.db.zst`, 'backups/prod/video.mp4', `backups2/prod/${id}.db.zst`, `${id}.db.zst`];
     const uploads = await Promise.all(
@@ -359,20 +359,20 @@ describe('an upload that ends early', () => {
 });
 
 describe('time and credentials', () => {
-  test('fault 32: after a long outage the first call that can succeed does', async () => {
+  test('after a long outage, the first call that can succeed does', async () => {
     for (let i = 0; i < 60; i++) {
       proxy.fail({ verb: 'Head', times: 99, action: { status: 503, code: 'SlowDown' } });
       // oxlint-disable-next-line no-await-in-loop -- an outage is a sequence
       await expect(store.head('fixed/large', { signal })).rejects.toMatchObject({ code: 'store-unavailable' });
       proxy.clear();
     }
-    // Two more faults: whatever was spent before, retries are there again.
+    // Two more faults show that earlier failures have not used up the retries.
     proxy.fail({ verb: 'Head', times: 2, action: { status: 503, code: 'SlowDown' } });
     expect(await store.head('fixed/large', { signal })).toMatchObject({ size: LARGE });
     await large();
   });
 
-  test('fault 33: a token that expires in the middle of an upload is read anew', async () => {
+  test('a token that expires during an upload is re-read', async () => {
     let reads = 0;
     const secret = gateway.secretKey;
     store = open({ secretAccessKey: { origin: 'test', read: () => (reads++, secret) } });
@@ -387,19 +387,19 @@ describe('time and credentials', () => {
     store = open();
   });
 
-  test('fault 34: a clock that is wrong is called by its name, also where the answer has no body', async () => {
+  test('clock skew is reported as such, even if the response has no body', async () => {
     proxy.fail({ verb: 'List', times: 9, action: { status: 403, code: 'RequestTimeTooSkewed' } });
     await expect(store.check(0, { signal })).rejects.toMatchObject({ code: 'store-denied', message: expect.stringContaining('clock') });
     proxy.fail({ verb: 'Head', times: 9, action: { status: 403, code: 'x', headers: { date: 'Thu, 01 Jan 2026 00:00:00 GMT' } } });
     await expect(store.head('x', { signal })).rejects.toMatchObject({ message: expect.stringContaining('clock') });
   });
 
-  test('a bucket that is not there, and keys that are wrong, are told as that', async () => {
+  test('a missing bucket and wrong credentials are reported as such', async () => {
     const config = gateway.storeConfig('no-such-bucket', '', { retries: 3 });
     const absent = openS3Store(config, { logger: silentLogger });
     await expect(absent.check(0, { signal })).rejects.toMatchObject({
       code: 'store-unavailable',
-      message: expect.stringContaining('no such bucket'),
+      message: expect.stringContaining('the bucket does not exist'),
     });
     store = open({ secretAccessKey: { origin: 'test', read: () => 'wrong' } });
     await expect(store.check(0, { signal })).rejects.toMatchObject({ code: 'store-denied' });
@@ -416,24 +416,24 @@ describe('listing', () => {
     }
   });
 
-  test('a page that comes twice is asked for again: every object once', async () => {
+  test('a duplicate page is requested again, so every object is listed once', async () => {
     proxy.fail({ verb: 'List', nth: 2, times: 1, action: 'repeat-page' });
     expect(await names('listed/')).toEqual(keys);
   });
 
-  test('a page out of order is put in order', async () => {
+  test('an unsorted page is sorted', async () => {
     proxy.fail({ verb: 'List', times: 2, action: 'unsorted-page' });
     expect(await names('listed/')).toEqual(keys);
   });
 });
 
 describe('older servers', () => {
-  test('fault 37: a server that refuses checksums is named, with the setting that helps', async () => {
+  test('a server that rejects checksums causes a hint with the option that helps', async () => {
     proxy.fail({ verb: 'PutObject', times: 9, action: { status: 501, code: 'NotImplemented' } });
     await expect(store.put(newKey(), small, { signal })).rejects.toMatchObject({ hint: expect.stringContaining('checksum: none') });
   });
 
-  test('fault 37: with checksum none no header asks for one, and the size is still confirmed', async () => {
+  test('with checksum none, no checksum header is sent, and the size is still confirmed', async () => {
     store = open({ checksum: 'none' });
     const seen = proxy.requests.length;
     const key = newKey();
@@ -453,7 +453,7 @@ describe('older servers', () => {
   });
 });
 
-test('memory is a fixed set of part buffers: never more than two parts are under way', async () => {
+test('an upload uses a fixed set of part buffers, with at most two parts in flight', async () => {
   await using fresh = await startS3FaultProxy(gateway.endpoint);
   store = open({ endpoint: fresh.url });
   await upload(newKey());

@@ -27,16 +27,16 @@ async function lock(key: string, mode: ObjectLockRetentionMode, until: Date): Pr
   );
 }
 
-describe('fault 38: a bucket with object lock', () => {
+describe('a bucket with object lock', () => {
   test.each(['COMPLIANCE', 'GOVERNANCE'] as const)(
-    'under %s an object is kept until its date, and stays listed and readable',
+    'in %s mode, an object is kept until its retention date, and stays listed and readable',
     async (mode) => {
       const key = `prod/${mode}`;
       const until = new Date(Math.floor(Date.now() / 1000 + 3600) * 1000);
       await store.put(key, Buffer.from('worm'), { signal });
       await lock(key, mode, until);
       for (const _ of [1, 2]) {
-        // oxlint-disable-next-line no-await-in-loop -- the second answer is the same: no error loop
+        // oxlint-disable-next-line no-await-in-loop -- the second call must return the same result
         expect(await store.delete(key, { signal })).toEqual({ outcome: 'kept', until, reason: `object lock (${mode})` });
       }
       expect((await store.get(key, { signal })).toString()).toBe('worm');
@@ -46,25 +46,25 @@ describe('fault 38: a bucket with object lock', () => {
     },
   );
 
-  test('a legal hold keeps it without a date', async () => {
+  test('a legal hold keeps an object without a date', async () => {
     await store.put('prod/hold', Buffer.from('hold'), { signal });
     await gateway.client.send(new PutObjectLegalHoldCommand({ Bucket: BUCKET, Key: 'backups/prod/hold', LegalHold: { Status: 'ON' } }));
     expect(await store.delete('prod/hold', { signal })).toEqual({ outcome: 'kept', until: undefined, reason: 'legal hold' });
   });
 
-  test('when the date has passed it is deleted', async () => {
+  test('an object is deleted after its retention date', async () => {
     await store.put('prod/short', Buffer.from('short'), { signal });
     const until = new Date(Date.now() + 4_000);
     await lock('prod/short', 'COMPLIANCE', until);
     expect(await store.delete('prod/short', { signal })).toMatchObject({ outcome: 'kept' });
-    // The only thing to wait for is the date itself.
+    // There is no event to wait for, only the date itself.
     await new Promise((resolve) => setTimeout(resolve, until.getTime() - Date.now() + 1_100));
     expect(await store.delete('prod/short', { signal })).toEqual({ outcome: 'deleted' });
     expect(await store.head('prod/short', { signal })).toBeUndefined();
     expect(await store.delete('prod/short', { signal })).toEqual({ outcome: 'absent' });
   });
 
-  test('an object without a lock is deleted as anywhere', async () => {
+  test('an object without a lock is deleted normally', async () => {
     await store.put('prod/free', Buffer.from('free'), { signal });
     expect(await store.delete('prod/free', { signal })).toEqual({ outcome: 'deleted' });
     expect(await store.delete('prod/free', { signal })).toEqual({ outcome: 'absent' });

@@ -38,7 +38,7 @@ function open(caFile: string | undefined, endpoint = gateway.endpoint): Store {
   return store;
 }
 
-/** A server that would say yes, were it trusted; answers the number of requests it got. */
+/** Starts a server that would respond successfully if it were trusted, and counts its requests. */
 async function impostor(issue: IssueOptions, authority = certificates.authority): Promise<{ endpoint: string; requests: () => number }> {
   let requests = 0;
   const { certificate, key } = authority.issue(issue);
@@ -54,8 +54,8 @@ async function impostor(issue: IssueOptions, authority = certificates.authority)
   return { endpoint: `https://127.0.0.1:${(server.address() as AddressInfo).port}`, requests: () => requests };
 }
 
-describe('fault 40: TLS to S3', () => {
-  test('with the right authority everything works, and payloads are not hashed twice', async () => {
+describe('TLS to S3', () => {
+  test('with the correct CA everything works, and payloads are not hashed twice', async () => {
     const store = open(certificates.tls.caFile);
     const content = seeded(3).fill(Buffer.alloc(9 * 1024 * 1024));
     expect(await store.upload('up', wholeSpool(join(folder, 'spool'), content), { signal })).toMatchObject({ confirmed: 'checksum' });
@@ -71,10 +71,10 @@ describe('fault 40: TLS to S3', () => {
       true,
       /expired/i,
     ],
-    ['a certificate for another name', { commonName: 's3', names: ['s3.example.test'] }, true, /altname|does not match/i],
-    ['an authority that nobody trusts', { commonName: 's3', names: NAMES }, false, /unable to|self.signed/i],
-  ])('%s is named, is not tried again, and no request is sent', async (_, issue, ours, message) => {
-    const server = await impostor(issue, ours ? certificates.authority : createAuthority('a stranger'));
+    ['a certificate for a different name', { commonName: 's3', names: ['s3.example.test'] }, true, /altname|does not match/i],
+    ['an untrusted CA', { commonName: 's3', names: NAMES }, false, /unable to|self.signed/i],
+  ])('%s is reported and not retried, and no request is sent', async (_, issue, ours, message) => {
+    const server = await impostor(issue, ours ? certificates.authority : createAuthority('a foreign CA'));
     await expect(open(certificates.tls.caFile, server.endpoint).check(0, { signal })).rejects.toMatchObject({
       code: 'store-unavailable',
       message: expect.stringMatching(message),
@@ -83,36 +83,36 @@ describe('fault 40: TLS to S3', () => {
     expect(server.requests()).toBe(0);
   });
 
-  test('without a CA file the system decides, and our authority is not in it', async () => {
+  test('without a CA file the system trust store applies, which lacks our CA', async () => {
     await expect(open(undefined).check(0, { signal })).rejects.toMatchObject({
       code: 'store-unavailable',
-      message: expect.stringContaining('no trusted connection'),
+      message: expect.stringContaining('cannot establish a trusted TLS connection'),
     });
   });
 
-  test('what the machine trusts is trusted, and a wrong scheme is named', async () => {
+  test('the CAs that the host trusts are trusted, and a wrong scheme is reported', async () => {
     const { host } = new URL(gateway.endpoint);
     const bundle = join(folder, 'machine.crt');
     writeFileSync(bundle, `${createAuthority('of the company').certificate}\n${readFileSync(certificates.tls.caFile, 'utf8')}`);
-    const asked = async (endpoint: string, env: Record<string, string> = {}): Promise<WardenResult> =>
+    const checkConfig = async (endpoint: string, env: Record<string, string> = {}): Promise<WardenResult> =>
       runWarden(['config', 'check', '--connect', '--to', 's3://secure/tried', '--s3-endpoint', endpoint, '--s3-retries', '0'], {
         env: { AWS_ACCESS_KEY_ID: gateway.accessKey, AWS_SECRET_ACCESS_KEY: gateway.secretKey, AWS_EC2_METADATA_DISABLED: 'true', ...env },
       });
-    const trusted = await asked(`https://${host}`, { SSL_CERT_FILE: bundle });
+    const trusted = await checkConfig(`https://${host}`, { SSL_CERT_FILE: bundle });
     expect(trusted, trusted.stdout + trusted.stderr).toMatchObject({
       code: 0,
       stdout: expect.stringContaining('written, read, listed and deleted'),
     });
-    expect(await asked(`https://${host}`)).toMatchObject({ code: 1, stdout: expect.stringContaining('caFile') });
-    const plain = await asked(`http://${host}`);
+    expect(await checkConfig(`https://${host}`)).toMatchObject({ code: 1, stdout: expect.stringContaining('caFile') });
+    const plain = await checkConfig(`http://${host}`);
     expect(plain.code).toBe(1);
     expect(plain.stdout.replaceAll(/\s+/g, ' ')).toContain(`set the endpoint to https://${host}`);
   });
 
-  test('a proxy carries the connection and sees nothing of it', async () => {
-    const asked: string[] = [];
+  test('a proxy tunnels the connection without seeing its content', async () => {
+    const tunneled: string[] = [];
     const proxy = createHttpServer().on('connect', (request, socket, head) => {
-      asked.push(request.url ?? '');
+      tunneled.push(request.url ?? '');
       const [host, port] = (request.url ?? '').split(':');
       const onward = connect(Number(port), host, () => {
         socket.write('HTTP/1.1 200 Connection established\r\n\r\n');
@@ -130,10 +130,10 @@ describe('fault 40: TLS to S3', () => {
     });
     expect(await store.put('through', Buffer.from('x'), { signal })).toMatchObject({ confirmed: 'checksum' });
     await store.close();
-    expect(new Set(asked)).toEqual(new Set([new URL(gateway.endpoint).host]));
+    expect(new Set(tunneled)).toEqual(new Set([new URL(gateway.endpoint).host]));
   });
 
-  test('an authority that is replaced on disk counts from the next call on', async () => {
+  test('a CA file that is replaced on disk applies from the next call', async () => {
     const caFile = join(folder, 'rotated.crt');
     copyFileSync(certificates.strangeCaFile, caFile);
     const store = open(caFile);

@@ -1,5 +1,8 @@
 // @programs etcd-3.6 versitygw
-/** A whole life of backups on services as they are, with default settings: each as a proxy before a real server answers in its way. */
+/**
+ * Runs the full lifecycle of backups on S3 services with default settings. A proxy in front of a real server imitates
+ * each service's quirks.
+ */
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -18,7 +21,7 @@ let gateway: Gateway;
 beforeAll(async () => {
   folder = temporaryFolder('services');
   [cluster, gateway] = await Promise.all([startCluster({ minor: '3.6' }), startGateway({ versioning: true, virtualDomain: DOMAIN })]);
-  // Above 8 MiB, so that it goes up in parts.
+  // The database exceeds 8 MiB, so that it is uploaded in parts.
   await cluster.fill({ keys: 900, valueBytes: 10_000, prefix: '/data/', compressible: false });
   await cluster.etcdctl(['put', '/app/settings', 'as it was']);
 });
@@ -35,7 +38,7 @@ describe.each(SERVICES)('$name', ({ name, quirk, versioned }) => {
     await using service = await startS3FaultProxy(gateway.endpoint, quirk(gateway, bucket));
     const config = join(folder, `${bucket}.json`);
     const keys = { accessKeyId: gateway.accessKey, secretAccessKey: gateway.secretKey, region: gateway.region };
-    // The one that wants the bucket in the host name has no address that resolves.
+    // This service requires the bucket in the host name, and that name does not resolve here.
     const address = name === 'Alibaba OSS' ? { endpoint: `http://${DOMAIN}`, proxy: service.url } : { endpoint: service.url };
     const store = { type: 's3', bucket, prefix: 'etcd', ...address, ...keys };
     writeFileSync(

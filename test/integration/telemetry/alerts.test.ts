@@ -18,14 +18,14 @@ beforeAll(() => {
 });
 afterAll(() => removeFolder(folder));
 
-describe('the alerts, by promtool', () => {
-  test('are rules that Prometheus takes', async () => {
+describe('the alerts, checked by promtool', () => {
+  test('are valid Prometheus rules', async () => {
     expect(await run(program('promtool'), ['check', 'rules', RULES])).toContain(`${NAMES.length} rules found`);
   });
 
   test('each fires where it should and stays quiet where it should not, with two daemons', async () => {
     expect(Object.keys(ALERT_CASES).toSorted()).toEqual(NAMES.toSorted());
-    // Each with its own rule alone: promtool would evaluate all of them for each case, step by step.
+    // Each case loads only its own rule, because promtool would otherwise evaluate every rule at every step.
     const { groups } = parse(readFileSync(RULES, 'utf8')) as { groups: { rules: { alert: string }[] }[] };
     const rules = groups.flatMap((group) => group.rules);
     const files = Object.entries(ALERT_CASES).map(([name, { fires, quiet, at = '6h' }]) => {

@@ -1,5 +1,5 @@
 // @programs etcd-3.6 prometheus
-/** A real Prometheus over a real daemon and a real etcd, with the rules and the dashboard as they are shipped. */
+/** A real Prometheus scrapes a real daemon and a real etcd, using the shipped rules and dashboard. */
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -60,7 +60,7 @@ async function ask<T>(path: string): Promise<T | undefined> {
     const answer = await fetch(url + path, { signal: AbortSignal.timeout(10_000) });
     return ((await answer.json()) as { data: T }).data;
   } catch {
-    return undefined; // it may not listen yet
+    return undefined; // Prometheus may not be listening yet.
   }
 }
 
@@ -72,20 +72,20 @@ async function firing(): Promise<string[]> {
 const told = (): string => `${prometheus.output().slice(-2_000)}\n${daemon.output().slice(-2_000)}`;
 
 describe('Prometheus', () => {
-  test('gets something for every query of the dashboard', async () => {
+  test('returns data for every query of the dashboard', async () => {
     for (const expr of PANELS.flatMap(({ queries }) => Object.values(queries))) {
       const query = expr.replaceAll(/\$(cluster|job)/g, '.+').replaceAll(/\[(5m|1h)\]/g, '[30s]');
       await until(
         async () => ((await ask<{ result: unknown[] }>(`/api/v1/query?query=${encodeURIComponent(query)}`))?.result.length ?? 0) > 0,
-        () => `nothing for ${query}\n${told()}`,
+        () => `no data for ${query}\n${told()}`,
       );
     }
   });
 
-  test('fires when backups fail one after the other, and is quiet when they go on', async () => {
+  test('fires an alert when backups fail consecutively, and resolves it when they succeed again', async () => {
     expect(await firing()).not.toContain('EtcdWardenBackupsFail');
     renameSync(store, `${store}.away`);
-    writeFileSync(store, 'a file where the folder was');
+    writeFileSync(store, 'a file instead of the directory');
     await until(async () => (await firing()).includes('EtcdWardenBackupsFail'), told);
     renameSync(store, `${store}.file`);
     mkdirSync(folder, { recursive: true });
