@@ -1,5 +1,5 @@
 // @programs busybox etcd-3.6 helm
-/** The image runs with the user, the files and the command that the chart gives it. */
+/** Runs the image with the user, files and command that the chart gives it. */
 import { chmodSync, copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -33,14 +33,14 @@ afterAll(async () => {
   image?.[Symbol.dispose]();
 });
 
-/** As the kubelet provides a file. */
+/** Provides a file as the kubelet does. */
 function provide(path: string, text: string): void {
   mkdirSync(dirname(join(image.root, path)), { recursive: true });
   writeFileSync(join(image.root, path), text);
   chmodSync(join(image.root, path), 0o666);
 }
 
-/** Provides the configuration that the chart makes of these values. */
+/** Provides the configuration that the chart renders from these values. */
 async function install(values: object): Promise<{ container: Container; config: string; pod: PodTemplate['spec'] }> {
   const { manifests } = await render(values);
   const config = manifests.find(({ kind }) => kind === 'ConfigMap')!.data!['config.yaml']!;
@@ -64,14 +64,14 @@ test('a Job takes a backup', async () => {
   expect(readdirSync(join(image.root, 'backups'), { recursive: true }).some((file) => String(file).endsWith('.json'))).toBe(true);
 });
 
-test('a Job says in the status of its pod why it failed', async () => {
+test('a Job reports in its pod status why it failed', async () => {
   const [port] = await freePorts(1);
   const job = await startJob(`http://127.0.0.1:${port}`);
   expect((await job.exited).code, job.output()).toBe(1);
   expect(message()).toContain(`127.0.0.1:${port}`);
 });
 
-test('a Job says that it was stopped', async () => {
+test('a Job reports that it was stopped', async () => {
   const silent = createServer().listen(0, '127.0.0.1');
   await once(silent, 'listening');
   const connected = once(silent, 'connection');
@@ -118,7 +118,7 @@ test('a drill starts the etcd that was copied out of an image without a shell', 
   }
 });
 
-test('on a control-plane node, root reads the member of this node with the certificates of kubeadm', async () => {
+test('on a control-plane node, root backs up the local member with the kubeadm certificates', async () => {
   const pki = join(image.root, '/etc/kubernetes/pki/etcd');
   mkdirSync(pki, { recursive: true });
   const { authority, tls, write } = writeCertificates(pki, { clientCertRequired: true });
@@ -126,15 +126,15 @@ test('on a control-plane node, root reads the member of this node with the certi
   await using members = await startCluster({ minor: '3.6', members: 3, tls });
   const [own] = await members.followers();
   const { config } = await install({ mode: 'control-plane', config: { stores } });
-  // Here, the members share one address and differ in their ports.
+  // In this test, the members share one address and differ by port.
   provide('/etc/etcd-warden/config.yaml', config.replaceAll('https://127.0.0.1:2379', own!.endpoint));
   const backup = image.run(['backup', '--config=/etc/etcd-warden/config.yaml', '--accept-cluster'], '0:0');
   expect((await backup.exited).code, backup.output()).toBe(0);
-  // An election may have made it the leader.
+  // An election may have made this member the leader.
   expect(backup.output()).toContain(`from ${own!.name} (`);
 });
 
-describe('on a server of k3s', () => {
+describe('on a k3s server', () => {
   let node: string;
 
   beforeAll(() => {
@@ -143,7 +143,7 @@ describe('on a server of k3s', () => {
 
   afterAll(() => removeFolder(node));
 
-  /** Files of the node, as the kubelet mounts them. */
+  /** Installs the chart, and returns the mounts of node files that the kubelet would create. */
   async function place(endpoint: string): Promise<{ container: Container; mounts: readonly Mount[] }> {
     const controlPlane = { platform: 'k3s', certificates: node };
     const { container, config, pod } = await install({
@@ -159,7 +159,7 @@ describe('on a server of k3s', () => {
     return { container, mounts: [...mounts, { source: '/proc', target: '/proc' }] };
   }
 
-  test('the container ends after a rotation of the certificates, and the next one sees the new files', async () => {
+  test('the container exits after a certificate rotation, and the next container sees the new files', async () => {
     const { authority, tls, write } = writeCertificates(node, { clientCertRequired: true });
     copyFileSync(tls.caFile, join(node, 'server-ca.crt'));
     await using member = await startCluster({ minor: '3.6', tls });
@@ -168,13 +168,13 @@ describe('on a server of k3s', () => {
       ['server-ca.crt', 'client.crt', 'client.key'].map((file) => join(node, file)),
     );
     const running = image.run(container.args!, '0:0', mounts);
-    await until(() => running.output().includes('etcd-warden runs'), running.output);
+    await until(() => running.output().includes('etcd-warden is running'), running.output);
     for (const file of ['client.crt', 'client.key']) rmSync(join(node, file));
     const renewed = authority.issue({ commonName: 'etcd-client' });
     write('client', renewed);
     running.kill('SIGHUP');
-    await until(() => running.output().includes('the configuration is reloaded'), running.output);
-    // k3s has not started yet. etcd reads its own certificate for each connection.
+    await until(() => running.output().includes('the configuration was reloaded'), running.output);
+    // k3s has not started yet. etcd re-reads its own certificate for each connection.
     write('server', authority.issue({ commonName: 'etcd', names: ['127.0.0.1'] }));
     running.kill('SIGHUP');
     expect((await running.exited).code, running.output()).toBe(1);
@@ -184,18 +184,18 @@ describe('on a server of k3s', () => {
     expect(next.output()).toBe(renewed.certificate);
   });
 
-  test('without an embedded etcd, the log says so', async () => {
+  test('the log reports that there is no embedded etcd', async () => {
     writeCertificates(node);
     copyFileSync(join(node, 'ca.crt'), join(node, 'server-ca.crt'));
     const [port] = await freePorts(1);
     const { mounts } = await place(`https://127.0.0.1:${port}`);
     const backup = image.run(['backup', '--config=/etc/etcd-warden/config.yaml'], '0:0', mounts);
     expect((await backup.exited).code, backup.output()).toBe(1);
-    expect(backup.output()).toContain('it has no etcd here: without `cluster-init`, its data is in SQLite');
+    expect(backup.output()).toContain('it has no etcd on this host: without `cluster-init`, it stores its data in SQLite');
   });
 });
 
-test('beside etcd, the container stays while the daemon cannot start, and ends when it is told to', async () => {
+test('as a sidecar, the container keeps running while the daemon cannot start, and exits on SIGTERM', async () => {
   const [port] = await freePorts(1);
   const values = {
     mode: 'sidecar',

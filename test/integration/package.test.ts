@@ -37,22 +37,22 @@ import { guardFolder } from '../support/watchdog.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const CONFIGURATION = '/etc/etcd-warden/config.yaml';
-/** The packages for arm64 are made like the others, and none of them runs here. */
+/** The arm64 packages are built like the others, but cannot run here. */
 const PROCESSORS = variants(['x64'], ['arm64']);
 
 let work: string;
 let packages: Packages;
-/** Signs the release. */
+/** The key that signs the release. */
 let key: string;
 let cluster: Cluster;
 
 beforeAll(async () => {
   work = mkdtempSync(join(tmpdir(), 'etcd-warden-package-'));
   guardFolder(work);
-  // The user of the service looks into it.
+  // The service user needs access to this directory.
   chmodSync(work, 0o755);
   key = join(work, 'release-key');
-  // The script that signs, and the command of the manual, look for it there.
+  // The signing script and the command in the manual find ssh-keygen through PATH.
   process.env['PATH'] = `${dirname(program('ssh-keygen'))}:${process.env['PATH']}`;
   await run(program('ssh-keygen'), ['-q', '-t', 'ed25519', '-N', '', '-f', key], { env: process.env });
   [packages, cluster] = await Promise.all([
@@ -71,7 +71,7 @@ describe('the single executable', () => {
   // Each value fills three pages of 4 KiB.
   const sizes = variants<{ size: string; keys: number; thread: boolean }>(
     [{ size: 'small', keys: 200, thread: false }],
-    [{ size: 'so large that a thread hashes it', keys: 24_000, thread: true }],
+    [{ size: 'large enough to be hashed in a worker thread', keys: 24_000, thread: true }],
   );
   test.each(sizes)('backs up, verifies and restores a database that is $size', async ({ keys, thread }) => {
     await using source = await startCluster({ minor: '3.6', members: 1 });
@@ -104,7 +104,7 @@ describe('the single executable', () => {
     expect(await again.etcdctl(count)).toContain(`"Count" : ${keys}`);
   });
 
-  test('runs as a daemon, whose jobs are processes of the same file', async () => {
+  test('runs as a daemon, and starts its jobs from the same executable', async () => {
     const folder = join(work, 'daemon-backups');
     mkdirSync(folder, { mode: 0o700 });
     await using daemon = await startDaemon(
@@ -134,7 +134,7 @@ describe('the single executable', () => {
 });
 
 describe('a release', () => {
-  test.each(variants(['amd64'], ['arm64']))('has a Debian package for %s that holds only what it installs', async (architecture) => {
+  test.each(variants(['amd64'], ['arm64']))('has a Debian package for %s that contains only what it installs', async (architecture) => {
     const list = await run('dpkg-deb', ['--contents', packages.file(`${architecture}.deb`)], { env: process.env });
     const folders = list.matchAll(/ \.\/([^/\n]*)/g);
     expect([...new Set([...folders].map(([, name]) => name))]).toEqual(['', 'usr']);
@@ -147,7 +147,7 @@ describe('a release', () => {
     expect(files.filter((name) => !name.endsWith('.cdx.json'))).toHaveLength(2 + 2 * PROCESSORS.length);
   });
 
-  test('is signed with a key of ssh, which ssh-keygen checks as the manual shows', async () => {
+  test('is signed with an SSH key, and ssh-keygen verifies it as the manual shows', async () => {
     writeFileSync(join(packages.folder, 'signers'), `etcd-warden ${readFileSync(`${key}.pub`, 'utf8')}`);
     const manual = readFileSync(join(ROOT, 'docs/install.md'), 'utf8');
     const [command] = /^ssh-keygen -Y verify .*$/m.exec(manual.replaceAll(/^ {4}/gm, ''))!;
@@ -158,7 +158,7 @@ describe('a release', () => {
     for (const name of ['signers', 'other']) rmSync(join(packages.folder, name));
   });
 
-  test('names all software inside of each package', () => {
+  test('lists all software in each package', () => {
     const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { dependencies: Record<string, string> };
     const described = readdirSync(packages.folder).filter((name) => name.endsWith('.cdx.json'));
     expect(described).toHaveLength(1 + 2 * PROCESSORS.length);
@@ -172,7 +172,7 @@ describe('a release', () => {
     }
   });
 
-  test('has the licences of Node and of all packages in the executable', () => {
+  test('has the licenses of Node and of all packages in the executable', () => {
     const text = readFileSync(packages.file('LICENCES.txt'), 'utf8');
     const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { dependencies: Record<string, string> };
     const wanted = ['etcd-warden', 'Node.js', ...Object.keys(dependencies)];
@@ -180,8 +180,8 @@ describe('a release', () => {
   });
 });
 
-// Another build takes as long as the first one.
-test.runIf(isEveryVariantTested())('two builds in different folders give equal packages', async () => {
+// A second build takes as long as the first.
+test.runIf(isEveryVariantTested())('two builds in different directories produce identical packages', async () => {
   const again = await buildPackages(join(work, 'elsewhere/source'), '--sign', key);
   const sums = ({ folder }: Packages): string[] =>
     readFileSync(join(folder, 'SHA256SUMS'), 'utf8')
@@ -198,14 +198,14 @@ describe.runIf(process.getuid?.() === 0)('the Debian package', () => {
     root = debianRoot(join(work, 'debian'), [packages.file('linux-x64')]);
   });
 
-  test('brings the program, a configuration that works, and starts nothing', async () => {
+  test('installs the binary and a working configuration, and starts nothing', async () => {
     await root.dpkg('--install', packages.file('amd64.deb'));
     expect(root.asked()).toEqual(['systemctl --system daemon-reload']);
     expect(await root.run('/usr/bin/etcd-warden', 'config', 'check')).toContain('/etc/etcd-warden/config.yaml');
     expect(readdirSync(root.path('/usr/lib/systemd/system')).toSorted()).toEqual(readdirSync(join(ROOT, 'systemd')).toSorted());
   });
 
-  test('explains and completes every command', async () => {
+  test('has a man page section and shell completion for every command', async () => {
     const page = gunzipSync(readFileSync(root.path('/usr/share/man/man1/etcd-warden.1.gz'))).toString();
     const completions = root.path('/usr/share/bash-completion/completions/etcd-warden');
     const complete = (...words: string[]): Promise<string> =>
@@ -222,7 +222,7 @@ describe.runIf(process.getuid?.() === 0)('the Debian package', () => {
     expect(await complete('etcd-warden', 'restore', '--prev')).toBe('--preview\n');
   });
 
-  test('keeps a changed configuration in an upgrade, and restarts a daemon that runs', async () => {
+  test('keeps a modified configuration on upgrade, and restarts a running daemon', async () => {
     const changed = `${readFileSync(root.path(CONFIGURATION), 'utf8')}# ours\n`;
     writeFileSync(root.path(CONFIGURATION), changed);
     const next = join(work, 'next');
@@ -259,7 +259,7 @@ describe('the npm package', () => {
 
   beforeAll(async () => {
     const prefix = join(work, 'prefix');
-    // npm's cache holds all of it since set-up; the registry is asked for what is missing there.
+    // Setup has filled the npm cache, so the registry is only queried for what is missing there.
     await npm(work, [
       'install',
       '--global',
@@ -275,11 +275,11 @@ describe('the npm package', () => {
     warden = join(prefix, 'bin/etcd-warden');
   });
 
-  test('runs the compiled program by its name', async () => {
+  test('runs the compiled executable by its name', async () => {
     expect(await run(warden, ['--help'], { env: { PATH: dirname(process.execPath) } })).toContain('etcd-warden');
   });
 
-  test('brings no other package, no source and no native addon, and takes at most 25 MB', () => {
+  test('installs no other package, no source and no native addon, and takes at most 25 MB', () => {
     expect(readdirSync(modules)).toEqual(['etcd-warden']);
     const paths = readdirSync(join(modules, 'etcd-warden'), { recursive: true, encoding: 'utf8' });
     expect(paths.filter((path) => /node_modules|\.node$|\.test\.|^src|^test|^tools|(?<!\.d)\.ts$/.test(path))).toEqual([]);
@@ -287,14 +287,14 @@ describe('the npm package', () => {
     expect(bytes).toBeLessThan(25_000_000);
   });
 
-  test('names the source in the stack of an unexpected error', () => {
+  test('shows source locations in the stack trace of an unexpected error', () => {
     const broken = join(work, 'broken.cjs');
     writeFileSync(broken, "process.exit = () => { throw new Error('unexpected'); };");
     const { stderr } = spawnSync(process.execPath, ['--require', broken, warden, '--version'], { encoding: 'utf8' });
     expect(stderr).toMatch(/Error: unexpected\n[^]*\(src\/cli\/main\.ts:\d+:\d+/);
   });
 
-  test('from the commands of the README, the daemon takes its first backup as the user of its service', async () => {
+  test('after the commands in the README, the daemon takes its first backup as its service user', async () => {
     const readme = readFileSync(join(ROOT, 'README.md'), 'utf8');
     const commands = [...readme.matchAll(/^ {4}(lib=.*|install .*)$/gm)].map(([, command]) => command!);
     expect(commands).toHaveLength(3);
@@ -311,12 +311,12 @@ describe('the npm package', () => {
       .replace('http://127.0.0.1:2379', cluster.endpoints[0]!)
       .replaceAll('/var/lib/etcd-warden', state)
       .replace('127.0.0.1:9378', `127.0.0.1:${port}`);
-    // In place: mode and owner stay as the README's command left them.
+    // Write in place, so that mode and owner stay as the README command set them.
     writeFileSync(config, text);
     const service = process.geteuid?.() === 0 ? { uid: 61_184, gid: 61_184 } : {};
     mkdirSync(state);
     if (service.uid !== undefined) chownSync(state, service.uid, service.gid);
-    // The Node of a checkout may lie where only root looks.
+    // The Node binary of a checkout may be in a directory that only root can access.
     const node = join(work, 'node');
     copyFileSync(process.execPath, node);
     const daemon = spawn(node, [warden, 'run', '--config', config], {
@@ -345,7 +345,7 @@ describe('the npm package', () => {
       [...git, 'commit', '--quiet', '--message=test'],
     ])
       await run('git', args, { cwd: packages.source, env: process.env });
-    // What `npm install` unpacks for this address.
+    // This is what `npm install` unpacks for a git URL.
     await npm(work, ['pack', `git+file://${packages.source}`]);
     const folder = join(work, 'from-git/node_modules');
     mkdirSync(folder, { recursive: true });
@@ -360,12 +360,12 @@ describe('the npm package', () => {
     ).toContain('stored and confirmed');
   });
 
-  test('has no fault that publint knows', async () => {
+  test('passes publint', async () => {
     const { messages } = await publint({ pkgDir: join(modules, 'etcd-warden'), strict: true });
     expect(messages).toEqual([]);
   });
 
-  test('refuses an old Node with one sentence', () => {
+  test('refuses an old Node version with a one-line message', () => {
     const old = join(work, 'old.cjs');
     writeFileSync(old, "Object.defineProperty(process, 'versions', { value: { ...process.versions, node: '20.19.0' } });");
     const { status, stderr } = spawnSync(process.execPath, ['--require', old, warden, 'list'], {
@@ -379,7 +379,7 @@ describe('the npm package', () => {
 describe('the Dockerfile', () => {
   const lines = readFileSync(join(ROOT, 'Dockerfile'), 'utf8').split('\n');
 
-  test('runs as a user that is not root and checks its health without a shell', () => {
+  test('runs as a non-root user and checks its health without a shell', () => {
     expect(lines.filter((line) => line.startsWith('USER'))).toEqual(['USER 65532:65532']);
     expect(lines.find((line) => line.startsWith('HEALTHCHECK'))).toMatch(
       /CMD \["\/nodejs\/bin\/node", "bin\/etcd-warden", "healthcheck"\]$/,

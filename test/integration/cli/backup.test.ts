@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** The verbs as an operator runs them, with the real executable and a real etcd. */
+/** Runs the commands as an operator does, with the real executable and a real etcd. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -36,7 +36,7 @@ const words = (...more: string[]): string[] => [
   ...more,
 ];
 
-/** Every file below a folder but those that mark a store as ours. */
+/** Lists all files in a directory tree. */
 function files(path: string): string[] {
   return existsSync(path)
     ? readdirSync(path, { recursive: true, withFileTypes: true })
@@ -46,7 +46,7 @@ function files(path: string): string[] {
     : [];
 }
 
-/** A backup that takes some seconds, in the middle of its stream. */
+/** Starts a backup that takes several seconds, and returns while it is streaming. */
 async function streaming(...more: string[]): Promise<RunningWarden> {
   const running = startWarden(words('--max-rate', '1MiB', ...more));
   await until(
@@ -57,14 +57,14 @@ async function streaming(...more: string[]): Promise<RunningWarden> {
 }
 
 describe('from backup to delete', () => {
-  test('without a file and by hand, each verb does what its help says', async () => {
+  test('without a configuration file, each command does what its help describes', async () => {
     const taken = await runWarden(words('--label', 'by-hand'));
     expect(taken).toMatchObject({ code: 0, stderr: '' });
-    // Below /dev/shm it also warns that it shares etcd's device.
+    // On /dev/shm, the command also warns that the store shares a device with etcd.
     expect(taken.stdout).toMatch(
       /^backup (\S+) of default: complete\n {2}revision \d+ from m1 \(leader\), \S+ MiB stored as \S+ KiB in \S+\n/,
     );
-    expect(taken.stdout).toMatch(/\n {2}local: stored and confirmed in a new folder\n/);
+    expect(taken.stdout).toMatch(/\n {2}local: stored and confirmed in a new directory\n/);
     const id = /^backup (\S+)/.exec(taken.stdout)![1]!;
     const from = ['--from', store];
     expect((await runWarden(['list', ...from])).stdout).toMatch(new RegExp(`^ID .*\\n${id} .* complete +local +proved .*by-hand\\n$`));
@@ -82,7 +82,7 @@ describe('from backup to delete', () => {
       `default/${id}.index.zst`,
       expect.stringMatching(/\.json$/u),
     ]);
-    // Fault 77: the tables of these two need an etcd, so they are looked at in 40 columns here.
+    // The tables of these two commands need an etcd, so their 40-column layout is checked here.
     for (const narrow of [
       ['status', '--endpoints', cluster.endpoints.join(','), ...from],
       ['copy', id, '--from', store, '--to', join(folder, 'other')],
@@ -94,10 +94,10 @@ describe('from backup to delete', () => {
     }
     const last = await runWarden(['delete', id, ...from]);
     expect(last.code).toBe(14);
-    expect(last.stderr).toMatch(/^error: \S+ stays on local: .*last verified.*\nhint: /);
+    expect(last.stderr).toMatch(/^error: cannot delete \S+ from local: .*last verified.*\nhint: /);
   });
 
-  test('on some stores only: exit code 3, called by its name, with the reason and a hint, and nothing is pruned after it', async () => {
+  test('a backup that reaches only some stores is reported as partial with exit code 3, a reason and a hint, and nothing is pruned', async () => {
     const configFile = join(folder, 'config.yaml');
     writeFileSync(join(folder, 'blocked'), '');
     const stores = { good: { type: 'local', path: store }, bad: { type: 'local', path: join(folder, 'blocked') } };
@@ -109,12 +109,12 @@ describe('from backup to delete', () => {
     const { code, stdout } = await runWarden(['backup', '--config', configFile, '--prune']);
     expect(code).toBe(3);
     expect(stdout).toMatch(/^backup \S+ of main: PARTIAL, not on every store\n/);
-    expect(stdout).toMatch(/\n {2}good: stored and confirmed in a new folder\n {2}bad: FAILED: .*blocked.*\n {4}hint: /);
-    expect(stdout).toContain(`without a daemon: \`etcd-warden copy --missing --config ${configFile}\`\n`);
+    expect(stdout).toMatch(/\n {2}good: stored and confirmed in a new directory\n {2}bad: FAILED: .*blocked.*\n {4}hint: /);
+    expect(stdout).toContain(`without a daemon, run \`etcd-warden copy --missing --config ${configFile}\`\n`);
     expect(stdout).toMatch(/\n {2}no backup was removed, because the new one is not on every store\n$/);
   });
 
-  test('a cluster that a person has locked is exit code 11, for programs too', async () => {
+  test('a manually locked cluster gives exit code 11, also with --json', async () => {
     await cluster.etcdctl(['put', LOCK, 'ask Ada']);
     const refused = await runWarden(words('--json'));
     await cluster.etcdctl(['del', LOCK]);
@@ -123,8 +123,8 @@ describe('from backup to delete', () => {
   });
 });
 
-describe('a backup that is watched, or no longer', () => {
-  test('fault 77: goes on to its end when its reader has gone away', async () => {
+describe('progress output and interruption of a backup', () => {
+  test('completes after the reader of its output has exited', async () => {
     const running = await streaming('--log-level', 'debug');
     running.child.stdout!.destroy();
     running.child.stderr!.destroy();
@@ -132,19 +132,19 @@ describe('a backup that is watched, or no longer', () => {
     expect(files(store).filter((name) => name.endsWith('.json'))).toHaveLength(1);
   });
 
-  test('fault 77: Ctrl-C once stops cleanly: exit code 130, said once, and nothing is left in the store', async () => {
+  test('one Ctrl-C stops it cleanly with exit code 130 and one message, and leaves nothing in the store', async () => {
     const running = await streaming('--json');
     running.kill('SIGINT');
     const { code, stderr, json } = await running.done;
     expect(code).toBe(130);
-    expect(stderr).toMatch(/^SIGINT: stopping; press Ctrl-C again to stop at once\n$/);
+    expect(stderr).toMatch(/^SIGINT: stopping; press Ctrl-C again to exit immediately\n$/);
     expect(json()).toMatchObject({ error: { code: 'interrupted' } });
     expect(files(store)).toEqual([]);
-    // The lock is free again at once, not only when its lease has ended.
+    // The lock is released immediately, not only when its lease expires.
     expect((await runWarden(words())).code).toBe(0);
   });
 
-  test('fault 77: Ctrl-C twice stops at once; what that leaves is not visible, and the next run removes it', async () => {
+  test('a second Ctrl-C exits immediately; the leftovers are not visible, and the next run removes them', async () => {
     const running = await streaming();
     const began = performance.now();
     running.kill('SIGINT');
@@ -158,7 +158,7 @@ describe('a backup that is watched, or no longer', () => {
     expect(files(store).filter((name) => !name.startsWith('default/'))).toEqual([]);
   });
 
-  test('fault 77: in a terminal one line shows the progress, and Ctrl-C clears it before it speaks', async () => {
+  test('in a terminal, one line shows the progress, and Ctrl-C clears that line before the message is printed', async () => {
     const quoted = [process.execPath, WARDEN, ...words('--max-rate', '1MiB')].map((word) => `'${word}'`).join(' ');
     const child = spawn('script', ['-qec', `stty cols 60; exec ${quoted}`, '/dev/null'], {
       env: { PATH: process.env['PATH'], HOME: folder, TERM: 'xterm' },
@@ -175,22 +175,22 @@ describe('a backup that is watched, or no longer', () => {
     const [code] = (await once(child, 'close')) as [number | null];
     expect(code).toBe(130);
     expect(text.split('\r\u001b[K').every((state) => state.split('\r\n')[0]!.length < 80)).toBe(true);
-    expect(text.replaceAll('\r\u001b[K', '<clear>')).toMatch(/<clear>(\^C)?SIGINT: stopping; press Ctrl-C again to stop at once\r\n/);
+    expect(text.replaceAll('\r\u001b[K', '<clear>')).toMatch(/<clear>(\^C)?SIGINT: stopping; press Ctrl-C again to exit immediately\r\n/);
     expect(text.trimEnd()).toMatch(/error:\S* stopped by SIGINT\r\nhint: [^\n]*$/);
   });
 
-  test('fault 77: says nothing where it is short and nobody watches; with --quiet never', async () => {
+  test('prints no progress for a short run without a terminal, and never with --quiet', async () => {
     const began = performance.now();
     const { stderr } = await runWarden(words());
-    // After ten seconds, which a busy machine can need, it shows its progress.
+    // Progress is shown after ten seconds, and a busy host can take that long.
     if (performance.now() - began < 10_000) expect(stderr).toBe('');
     expect((await runWarden(words('--quiet'))).stderr).toBe('');
   });
 
-  test('fault 77: no secret is in its arguments as the system shows them, in its output or in what it stores', async () => {
+  test('no secret appears in the process arguments, the output or the stored objects', async () => {
     const env = { ETCDCTL_USER: 'root:hunter2' };
     const running = startWarden(words('--max-rate', '1MiB', '--log-level', 'debug'), { env });
-    // The child may be a launcher of the pinned Node: both show their arguments.
+    // The child may be a launcher for the pinned Node version. Both expose their arguments.
     await until(() => existsSync(`/proc/${running.pid}/cmdline`), 'not started');
     expect(readFileSync(`/proc/${running.pid}/cmdline`, 'utf8')).not.toContain('hunter2');
     const { stdout, stderr } = await running.done;

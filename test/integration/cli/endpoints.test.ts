@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** Wrong endpoints: every command gives the same judgement. */
+/** Every command gives the same diagnosis for wrong endpoints. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { called } from '../../support/called.ts';
@@ -20,7 +20,7 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-/** What each command says about these endpoints, with its code. */
+/** Runs each command with these endpoints, and returns its exit code and output. */
 async function told(endpoints: string): Promise<(readonly [command: string, code: number, text: string])[]> {
   const from = ['--from', join(folder, 'backups')];
   const commands = {
@@ -39,30 +39,32 @@ async function told(endpoints: string): Promise<(readonly [command: string, code
   return results;
 }
 
-test('endpoints of two clusters without a majority are named with their clusters', async () => {
+test('endpoints of two clusters without a majority are listed with their cluster IDs', async () => {
   const [one, other] = [a.endpoints[0]!, b.endpoints[0]!];
   for (const [command, code, text] of await told(`${one},${other}`)) {
-    expect(text, command).toMatch(new RegExp(`belong to different clusters and none has a majority: ${one} of \\w+, ${other} of \\w+`));
+    expect(text, command).toMatch(
+      new RegExp(`belong to different clusters and none has a majority: ${one} belongs to \\w+, ${other} belongs to \\w+`),
+    );
     expect([command, code]).toEqual([command, command.startsWith('restore') ? 0 : command === 'status' ? 1 : 14]);
   }
 });
 
-test('a wrong scheme is named as that, and not as a lost quorum', async () => {
+test('a wrong scheme is reported as such, not as lost quorum', async () => {
   const { tls } = writeCertificates(folder, { clientCertRequired: true });
   await using secure = await startCluster({ minor: '3.6', tls });
   const [plain, https] = [a.endpoints[0]!, secure.endpoints[0]!];
   const wrong = [
     [https.replace('https:', 'http:'), 'requires TLS', https],
-    [plain.replace('http:', 'https:'), 'speaks no TLS', plain],
+    [plain.replace('http:', 'https:'), 'does not use TLS', plain],
   ] as const;
   for (const [endpoint, what, right] of wrong) {
     for (const [command, code, text] of await told(endpoint)) {
       if (command.startsWith('restore')) continue;
-      expect(text, command).toContain(`${endpoint} ${what} hint: write ${right}`);
-      expect(text, command).not.toMatch(/quorum|start the etcd/i);
+      expect(text, command).toContain(`${endpoint} ${what} hint: use ${right}`);
+      expect(text, command).not.toMatch(/quorum|start etcd/i);
       expect([command, code]).toEqual([command, 1]);
     }
-    // The login fails first where nothing listens.
+    // Authentication fails first at the endpoint where nothing listens.
     const { stderr } = await called(['member', 'list', '--endpoints', `http://127.0.0.1:1,${endpoint}`], {
       env: { ETCDCTL_USER: 'root:x' },
     });
@@ -70,10 +72,10 @@ test('a wrong scheme is named as that, and not as a lost quorum', async () => {
   }
 });
 
-test('the address for other members is named as that, with the client address, and not as a lost quorum', async () => {
+test('a peer address is reported as such, with the client address, not as lost quorum', async () => {
   const { peer, endpoint } = a.members[0]!;
   for (const [command, code, text] of await told(peer)) {
-    expect(text, command).toContain(`${peer} is the address of a member for other members, not for clients`);
+    expect(text, command).toContain(`${peer} is the peer address of a member, not a client address`);
     expect(text, command).not.toMatch(/quorum/i);
     if (command.startsWith('restore')) continue;
     expect(text, command).toContain(`--endpoints ${endpoint}`);

@@ -12,7 +12,7 @@ import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 const folder = temporaryFolder('etcdctl');
 afterAll(() => removeFolder(folder));
 
-/** The global flags of a release, without dashes, each with a value that it takes. */
+/** Returns the global flags of an etcdctl release, without dashes. */
 function globalFlags(minor: (typeof ETCD_MINORS)[number]): string[] {
   const help = execFileSync(program('etcdctl', minor), minor === '3.7' ? ['options'] : ['--help'], { encoding: 'utf8' });
   return [...help.matchAll(/^\s+(?:-\w, )?--([a-z-]+)/gm)].map(([, name]) => name!).filter((name) => name !== 'help');
@@ -21,39 +21,39 @@ function globalFlags(minor: (typeof ETCD_MINORS)[number]): string[] {
 describe.each(minorsUnderTest())('the global flags of etcdctl %s', (minor) => {
   const flags = globalFlags(minor);
 
-  test('work here, or an error names the right spelling; and all of them are documented', async () => {
+  test('are all documented, and either work or give an error with the correct spelling', async () => {
     expect(flags.length).toBeGreaterThan(15);
     const values: Readonly<Record<string, string>> = { endpoints: '127.0.0.1:1', user: 'root' };
-    const [, documented] = docsMarkdown().split('## Flags and variables of etcdctl');
+    const [, documented] = docsMarkdown().split('## etcdctl flags and environment variables');
     for (const flag of flags) {
       const value = /^insecure|^debug|^hex/.test(flag) ? 'true' : (values[flag] ?? (/-time/.test(flag) ? '5s' : '/dev/null'));
       const { code, stderr: said } = await called(['config', 'check', `--${flag}=${value}`, '--to', folder]);
-      // A certificate wants its key and a user a password: as here, so with etcdctl.
+      // As in etcdctl, a certificate needs its key and a user needs a password.
       if (code !== 0 && !/ as well/.test(said)) expect(said, flag).toMatch(/unknown option .*\nhint: (?!etcd-warden)/);
       expect(documented!.split('## ')[0], flag).toContain(`\`--${flag}\``);
     }
   });
 });
 
-test('a command line and variables that etcdctl takes make a backup of a real etcd', async () => {
+test('flags and environment variables that etcdctl accepts also back up a real etcd', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 1, auth: true });
-  // A name with a colon: etcdctl makes it only where the password is given apart.
+  // etcdctl creates a user with a colon in its name only if the password is passed separately.
   await cluster.etcdctl(['user', 'add', 'team:root', '--new-user-password', 'secret']);
   await cluster.etcdctl(['user', 'grant-role', 'team:root', 'root']);
   const endpoint = cluster.endpoints[0]!.replace('127.0.0.1', '[127.0.0.1]');
   const flags = [`--endpoints=${endpoint}`, '--command-timeout=10s', '--insecure-skip-tls-verify=false', '--insecure-transport=true'];
   const env = { ETCDCTL_USER: 'team:root', ETCDCTL_PASSWORD: 'secret' };
-  // Its Go is old enough to take an IPv4 address in brackets, which kubeadm wrote for years.
+  // etcdctl 3.4 is built with a Go version that still accepts an IPv4 address in brackets, which kubeadm wrote for years.
   const saved = execFileSync(program('etcdctl', '3.4'), [...flags, 'snapshot', 'save', `${folder}/x.db`], { env, encoding: 'utf8' });
   expect(saved).toContain('Snapshot saved');
   const { code, stderr } = await runWarden([...flags, 'backup', '--to', `${folder}/store`], { env });
-  expect([code, stderr]).toEqual([0, expect.stringContaining('all of it is the name of the user')]);
+  expect([code, stderr]).toEqual([0, expect.stringContaining('the whole value is the user name')]);
   const refused = await runWarden([...flags, 'backup', '--to', `${folder}/store`], { env: { ...env, ETCDCTL_USER: 'root:hunter2' } });
   expect(refused.code).not.toBe(0);
-  expect(refused.stderr).toContain('refuses user root:********');
+  expect(refused.stderr).toContain('rejected user root:********');
   expect(refused.stderr).not.toContain('hunter2');
 
-  // The command that helps a user without rights works in the shell that has the variables.
+  // The command suggested to a user without permissions works in a shell with the same environment variables.
   await cluster.etcdctl(['user', 'add', 'reader:secret']);
   const reader = { ETCDCTL_USER: 'reader:secret', ETCDCTL_ENDPOINTS: cluster.endpoints[0]! };
   const denied = await runWarden(['backup', '--to', `${folder}/store`], { env: reader });

@@ -1,5 +1,5 @@
 // @programs age etcd etcd-3.6
-/** Snapshots going out as etcd's own tools take them, and coming in as other tools leave them. */
+/** Exports snapshots for etcd's own tools, and imports snapshots that other tools wrote. */
 import { createHash } from 'node:crypto';
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -22,7 +22,7 @@ beforeEach(() => {
 });
 afterEach(() => removeFolder(folder));
 
-/** 3.4 has no etcdutl: its etcdctl does that work. */
+/** etcd 3.4 has no etcdutl, so its etcdctl is used instead. */
 function utility(minor: EtcdMinor, ...words: string[]): Promise<string> {
   const command = minor === '3.4' ? program('etcdctl', minor) : program('etcdutl', minor);
   return run(command, ['snapshot', ...words], { env: { ...process.env, ETCDCTL_API: '3' } });
@@ -35,7 +35,10 @@ interface Said {
   json<T>(): T;
 }
 
-/** The command line in this process: most of what a process of its own takes is its start. Without a configuration file: one store, a state folder of its own. */
+/**
+ * Runs the CLI in this process, because startup would dominate the time of a child process. It uses one store, its own
+ * state directory and no configuration file.
+ */
 async function warden(verb: string, ...words: string[]): Promise<Said> {
   const output = recordedOutput();
   const code = await runCli([verb, ...words, '--state-dir', join(folder, 'state')], { env: {}, output });
@@ -68,7 +71,7 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
   });
   afterAll(() => cluster[Symbol.asyncDispose]());
 
-  test('takes what was exported: status reads it, restore makes a data directory of it', async () => {
+  test('accepts an exported snapshot: status reads it, and restore builds a data directory from it', async () => {
     const taken = await warden('backup', '--endpoints', cluster.endpoints.join(','), '--to', store);
     expect(taken.code).toBe(0);
     const file = join(folder, 'snapshot.db');
@@ -83,15 +86,15 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     expect((await warden('verify', file)).stdout).toMatch(/ content +ok /);
     expect(await warden('verify', file, '--level', 'proved')).toMatchObject({
       code: 1,
-      stdout: expect.stringContaining('no recorded hash of a member') as string,
+      stdout: expect.stringContaining('no recorded member hash') as string,
     });
   });
 
-  test('gives what is imported: its keys are counted, nobody has proved it, and it comes out as it went in', async () => {
+  test('saves a snapshot that can be imported: its keys are counted, it is unproved, and it is exported unchanged', async () => {
     const file = join(folder, 'snapshot.db');
     await cluster.etcdctl(['snapshot', 'save', file]);
     const imported = await warden('import', file, '--to', store, '--json');
-    // The backup before has left the key that tells this etcd from others.
+    // The earlier backup left the identity key, which distinguishes this etcd from others.
     expect(imported.json<Imported>().results).toMatchObject([{ outcome: 'imported', keyCount: 61 }]);
     expect(manifests()[0]).toMatchObject({
       imported: { name: 'snapshot.db', members: 1, sha256: createHash('sha256').update(readFileSync(file)).digest('hex') },
@@ -130,7 +133,7 @@ describe('with one cluster', () => {
       readdirSync(join(store, 'default')).find((name) => name.endsWith('.db.zst'))!,
     );
 
-  test('an export replaces nothing unless told, follows no link, and cleans up what a killed one left', async () => {
+  test('an export overwrites nothing without --force, follows no symlink, and cleans up after a killed export', async () => {
     await backup();
     const file = join(folder, 'snapshot.db');
     const victim = join(folder, 'victim');
@@ -147,7 +150,7 @@ describe('with one cluster', () => {
     expect(existsSync(`${file}.part`)).toBe(false);
   });
 
-  test('on standard output it is the same bytes, and a damaged one ends with 13 and a word', async () => {
+  test('an export to stdout writes the same bytes, and a damaged backup gives exit code 13 and a message', async () => {
     await backup();
     const file = join(folder, 'snapshot.db');
     await warden('export', 'latest', file, '--from', store);
@@ -166,7 +169,7 @@ describe('with one cluster', () => {
     expect(readdirSync(folder).filter((name) => name.startsWith('gone'))).toEqual([]);
   });
 
-  test('a copy that is damaged is passed over for the one on another store', async () => {
+  test('a damaged copy is skipped in favor of the copy on another store', async () => {
     const second = join(folder, 'second');
     const config = join(folder, 'config.yaml');
     const stores = { disk: { type: 'local', path: store }, second: { type: 'local', path: second } };
@@ -184,7 +187,7 @@ describe('with one cluster', () => {
     expect((await warden('verify', file)).code).toBe(0);
   });
 
-  test('a zip archive as RKE2 and k3s write it is imported with the time in its name', async () => {
+  test('a zip archive from RKE2 or k3s is imported with the time in its name', async () => {
     const name = 'etcd-snapshot-node-a-1763805600';
     const zip = join(folder, `${name}.zip`);
     writeFileSync(zip, zipFile([{ name, plain: readFileSync(saved) }]));
@@ -197,7 +200,7 @@ describe('with one cluster', () => {
     expect(readdirSync(join(folder, 'state', 'scratch'))).toEqual([]);
   });
 
-  test('an archive of RKE is imported, verified and restored without being unpacked, and the secrets beside the snapshot stay unread', async () => {
+  test('an RKE archive is imported, verified and restored without unpacking, and the secrets next to the snapshot are not read', async () => {
     const name = '2021-01-08T21:16:56Z_etcd';
     const zip = join(folder, `${name}.zip`);
     const state = Buffer.from('{"desiredState":{"certificatesBundle":{"kube-ca":{"key":"secret"}}}}');
@@ -216,7 +219,7 @@ describe('with one cluster', () => {
     expect(readdirSync(join(folder, 'state', 'scratch'))).toEqual([]);
   });
 
-  test('a copy of member/snap/db, as kubeadm leaves it, gets the trailer that restore asks for', async () => {
+  test('a copy of member/snap/db, as kubeadm leaves it, gets the trailer that a restore requires', async () => {
     const stopped = await startCluster({ minor: '3.6', members: 1 });
     try {
       await stopped.fill({ keys: 20, valueBytes: 500, seed: 4 });
@@ -234,12 +237,12 @@ describe('with one cluster', () => {
     expect(await warden('export', join(folder, 'db'), join(folder, 'raw.db'))).toMatchObject({ code: 14 });
   });
 
-  test('imports stand beside the history of the cluster: they open no generation, are nobody’s parent, and latest is none of them', async () => {
+  test('imports are outside the history of the cluster: they start no generation, are never a parent, and are never `latest`', async () => {
     const future = join(folder, 'kept.db');
     copyFileSync(saved, future);
     expect((await warden('import', future, '--to', store)).code).toBe(0);
     expect((await backup()).code).toBe(0);
-    // Written after the backup: newer by its time.
+    // This snapshot is saved after the backup, so its time is newer.
     await cluster.etcdctl(['put', 'one', 'more']);
     const later = join(folder, 'later.db');
     await cluster.etcdctl(['snapshot', 'save', later]);
@@ -259,19 +262,20 @@ describe('with one cluster', () => {
     expect(listed.stdout).not.toContain('is not accepted');
   });
 
-  test('files that are not what a tool of etcd left are refused, each with its reason, and nothing of them is anywhere', async () => {
+  test('invalid snapshot files are refused, each with its reason, and nothing from them is stored', async () => {
     const bad: [name: string, damage: (snapshot: Buffer) => Buffer, code: string, sentence: RegExp][] = [
       [
         'trailer',
         (bytes) => Buffer.concat([bytes.subarray(0, -1), Buffer.from([bytes.at(-1)! ^ 1])]),
         'snapshot-hash-mismatch',
-        /its trailer says/,
+        /its trailer records/,
       ],
-      // In the middle of a value, where neither a page nor a record tells: the layout of the file is another one in each run.
-      ['flipped', (bytes) => flipped(bytes, bytes.lastIndexOf('/fill/00000030') + 1_000), 'snapshot-hash-mismatch', /its trailer says/],
+      // The bit is flipped inside a value, where no page or record check detects it. The value is searched for because
+      // the file layout differs between runs.
+      ['flipped', (bytes) => flipped(bytes, bytes.lastIndexOf('/fill/00000030') + 1_000), 'snapshot-hash-mismatch', /its trailer records/],
       ['cut', (bytes) => bytes.subarray(0, 70_000), 'bolt-damaged', /the file has 70000 bytes/],
       ['longer', (bytes) => Buffer.concat([bytes, Buffer.from('x')]), 'snapshot-wrong-length', /a snapshot of its database has/],
-      ['text', () => Buffer.from('not a database, whatever its name says'), 'not-bolt', /not a snapshot of etcd/],
+      ['text', () => Buffer.from('not a database, whatever its name says'), 'not-bolt', /not an etcd (3 )?snapshot/],
       ['empty', () => Buffer.alloc(0), 'not-bolt', /empty/],
     ];
     const files = bad.map(([name, damage]) => {
@@ -288,11 +292,11 @@ describe('with one cluster', () => {
     expect(left.map(({ name }) => name).filter((name) => /db|json$/.test(name))).toEqual([]);
     expect(await warden('import', files[0]!, '--to', store)).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining('its trailer says'),
+      stderr: expect.stringContaining('its trailer records'),
     });
   });
 
-  test('of several files a bad one is a line of its own; times that cannot be are refused', async () => {
+  test('a bad file among several gets its own result, and impossible times are refused', async () => {
     const bad = join(folder, 'bad.db');
     writeFileSync(bad, 'no');
     const both = await warden('import', saved, bad, '--to', store, '--json');
@@ -309,7 +313,7 @@ describe('with one cluster', () => {
     expect(await warden('import', join(folder, 'dir'), '--to', store)).toMatchObject({ code: 2 });
   });
 
-  test('what is imported is encrypted as every backup is, and comes out again with the identity', async () => {
+  test('an import is encrypted like any backup, and can be exported with the identity', async () => {
     const keys = await run(program('age-keygen'), []);
     const identityFile = join(folder, 'identity');
     writeFileSync(identityFile, keys, { mode: 0o600 });
@@ -320,7 +324,7 @@ describe('with one cluster', () => {
     expect(await warden('export', 'latest', out, '--from', store)).toMatchObject({ code: 12 });
     expect((await warden('export', 'latest', out, '--from', store, '--identity-file', identityFile)).code).toBe(0);
     expect(readFileSync(out).equals(readFileSync(saved))).toBe(true);
-    // An encrypted file is taken as it is found.
+    // An encrypted file can be imported directly.
     const sealed = join(
       store,
       'default',

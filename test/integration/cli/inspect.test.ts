@@ -1,5 +1,5 @@
 // @programs age etcd etcd-3.6 versitygw zstd
-/** `keys`, `get`, `history` and `diff` as somebody types them, over real backups of a real etcd with keys as Kubernetes and others write them. */
+/** Runs `keys`, `get`, `history` and `diff` on real backups of a real etcd that has keys from Kubernetes and other clients. */
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,7 +25,7 @@ let cluster: Cluster;
 let gateway: Gateway;
 let config: string;
 let disk: string;
-/** Ids of the two backups. */
+/** The IDs of the two backups. */
 let first: string;
 let second: string;
 
@@ -38,7 +38,7 @@ interface Ran {
 
 async function call(words: readonly string[], width = Infinity): Promise<Ran> {
   const output = recordedOutput({ width });
-  // As on a terminal: pieces as they are, results with a newline.
+  // As in a terminal, chunks are written unchanged and results end with a newline.
   const code = await runCli(words, { env: withOwnState(), output: { ...output, out: (text) => output.printed.push(`${text}\n`) } });
   const out = output.printed.join('');
   return {
@@ -96,7 +96,7 @@ afterAll(async () => {
 const at = (...words: string[]): string[] => [...words, '--config', config];
 
 describe('keys', () => {
-  test('lists what lives, with revision, size and lease, and escapes what would command a terminal', async () => {
+  test('lists live keys with revision, size and lease, and escapes terminal control characters', async () => {
     const { code, out, err } = await call(at('keys', 'latest'));
     expect(code).toBe(0);
     expect(out).toMatch(/^ *REVISION +VERSION +SIZE +LEASE +KEY\n/u);
@@ -107,7 +107,7 @@ describe('keys', () => {
     expect(err).toContain('50 keys at revision');
   });
 
-  test('with a prefix, a limit and an earlier revision', async () => {
+  test('accepts a prefix, a limit and an earlier revision', async () => {
     const pods = await call(at('keys', first, '/registry/pods/ns-1/', '--json'));
     expect(pods.json).toMatchObject({ count: 10, more: false, prefix: { key: '/registry/pods/ns-1/' }, snapshot: { name: first } });
     const limited = await call(at('keys', 'latest', '--limit', '3', '--json'));
@@ -117,7 +117,7 @@ describe('keys', () => {
     expect((before.json['keys'] as { key: string }[]).map(({ key }) => key)).toContain('/app/gone');
   });
 
-  test('a key that is not UTF-8 stands in base64 in JSON, and can be asked for so', async () => {
+  test('a key that is not UTF-8 is base64-encoded in JSON, and can be requested in that form', async () => {
     const { json } = await call(at('keys', 'latest', '/odd', '--json'));
     expect(json['keys']).toMatchObject([{ key: ODD_KEY.toString('base64'), keyEncoding: 'base64' }]);
     const found = await call(at('get', 'latest', ODD_KEY.toString('base64'), '--base64-key', '--json'));
@@ -132,18 +132,18 @@ describe('keys', () => {
     expect(prefixes.find(({ key }) => key === '/app/')).toMatchObject({ keys: 5, historyRecords: 5 });
     const { out } = await call(at('keys', 'latest', '--summary', '--limit', '1'));
     expect(out).toMatch(/KEYS +LIVE +HISTORY +SHARE +PREFIX\n +10 .* \/registry\/pods\/ns-\d\/\n\(\d+ smaller/u);
-    expect(out).toMatch(/note: the backup was taken .* ago; keys that were written since are missing here/u);
+    expect(out).toMatch(/note: the backup was taken .* ago; keys written since then are not included/u);
   });
 
-  test('without recorded changes and without a member, a summary of changes promises no live keys', async () => {
+  test('without a change log or a reachable member, a summary of changes does not claim to show live keys', async () => {
     const [port = 0] = await freePorts(1);
     const { code, err } = await call(['changes', '--summary', '--endpoints', `http://127.0.0.1:${port}`, '--from', join(folder, 'none')]);
     expect(code).not.toBe(0);
     expect(err).toContain('reading the live keys instead');
-    expect(err).not.toContain('these are');
+    expect(err).not.toContain('these numbers are');
   });
 
-  test('fault 77: in a terminal of 40 columns no line is wider', async () => {
+  test('no line exceeds the width of a 40-column terminal', async () => {
     for (const words of [
       ['keys', 'latest'],
       ['keys', 'latest', '--summary'],
@@ -164,13 +164,13 @@ describe('get', () => {
     expect(out).toContain('"level": "debug"');
   });
 
-  test('at an earlier revision, and refuses those that the backup does not hold', async () => {
+  test('reads an earlier revision, and refuses revisions that the backup does not contain', async () => {
     const { json } = await call(at('get', second, '/app/settings', '--json'));
     const before = String(BigInt(json['modRevision'] as string) - 1n);
     expect((await call(at('get', second, '/app/settings', '--revision', before, '--json'))).json).toMatchObject({ version: '1' });
     const future = await call(at('get', 'latest', '/app/settings', '--revision', '999999', '--json'));
     expect(future).toMatchObject({ code: 10, json: { error: { code: 'revision-future' } } });
-    expect((future.json['error'] as { hint: string }).hint).toMatch(/holds? revisions 1 to \d+/u);
+    expect((future.json['error'] as { hint: string }).hint).toMatch(/(holds|contains) revisions 1 to \d+/u);
     expect((await call(at('get', 'latest', '/app/settings', '--revision', '0'))).code).toBe(2);
   });
 
@@ -179,7 +179,7 @@ describe('get', () => {
     expect(out).toMatch(/^line 0\n[^]*line 11$/u);
   });
 
-  test('what is not there: exit code 10, with what is known of it', async () => {
+  test('a missing key gives exit code 10 and what is known about the key', async () => {
     const deleted = await call(at('get', 'latest', '/app/gone'));
     expect(deleted.code).toBe(10);
     expect(deleted.err).toMatch(/\/app\/gone was deleted at revision \d+\nhint: to see the last value, add --revision \d+/u);
@@ -191,7 +191,7 @@ describe('get', () => {
     expect((await call(at('get', 'latest', 'app/settings'))).err).toContain('similar keys: /app/settings');
   });
 
-  test('secrets stay masked, by key and by kind, in text and in JSON, until they are asked for', async () => {
+  test('secrets, detected by key or by kind, are masked in text and JSON unless --show-secrets is given', async () => {
     for (const key of ['/registry/secrets/default/db', '/elsewhere/db']) {
       const text = await call(at('get', 'latest', key));
       expect(text.out).toContain('v1 Secret default/db');
@@ -205,14 +205,14 @@ describe('get', () => {
     }
   });
 
-  test('control characters of a value never come through', async () => {
+  test('control characters in a value are always escaped', async () => {
     const { out } = await call(at('get', 'latest', '/app/evil'));
     expect(out).toContain('a\\x1b[2Jb\\u{202e}c');
     // eslint-disable-next-line no-control-regex
     expect((await call(at('get', 'latest', '/app/evil', '--json'))).out).not.toMatch(/[\u001b\u202e]/u);
   });
 
-  test('reads from the store that is named, and from the other one when the first fails', async () => {
+  test('reads from the specified store, and falls back to the other store when the first fails', async () => {
     for (const store of ['disk', 's3'])
       expect((await call(at('get', 'latest', '/app/same', '--store', store, '--json'))).json).toMatchObject({
         value: '1',
@@ -233,7 +233,7 @@ describe('get', () => {
 });
 
 describe('get live', () => {
-  test('shows a key as the running cluster holds it, now and at an earlier revision, and where to look for what is gone', async () => {
+  test('shows a key in the running cluster, now and at an earlier revision, and suggests a backup for a compacted revision', async () => {
     await using cluster = await startCluster({ minor: '3.6' });
     const words = ['--endpoints', cluster.endpoints[0]!];
     await cluster.etcdctl(['put', '/app/settings', 'first']);
@@ -257,7 +257,7 @@ describe('get live', () => {
 });
 
 describe('history', () => {
-  test('every change with its kind and the time that the marks allow', async () => {
+  test('lists every change with its kind and the time range that the marks allow', async () => {
     const { json } = await call(at('history', second, '/app/gone', '--json'));
     expect(json['history']).toMatchObject([
       { kind: 'put', version: '1', after: null },
@@ -268,7 +268,7 @@ describe('history', () => {
     expect(out).toMatch(/delete +- +- +20\S+Z to 20\S+Z\n$/u);
   });
 
-  test('--all says which backup holds which change, --values shows the beginning of each', async () => {
+  test('--all shows which backup contains each change, and --values shows the start of each value', async () => {
     const { json } = await call(at('history', first, '/app/settings', '--all', '--values', '--json'));
     expect(json).toMatchObject({ skipped: [], history: [{ heldBy: [first, second] }, { heldBy: [second], version: '2' }] });
     expect((json['history'] as { preview: string }[])[1]!.preview).toContain('"level": "debug"');
@@ -279,18 +279,18 @@ describe('history', () => {
 });
 
 describe('diff', () => {
-  test('two backups: added, removed, changed, and what was only written again', async () => {
+  test('compares two backups: added, removed, changed and rewritten keys', async () => {
     const { code, out } = await call(at('diff', first, second));
     expect(code).toBe(0);
     expect(out).toMatch(/^- \S+ at revision \d+\n\+ \S+ at revision \d+\n/u);
     for (const line of ['~ /app/settings', '- /app/gone', '+ /app/same', '~ /app/multi', '~ /registry/secrets/default/db'])
       expect(out).toContain(line);
-    expect(out).toContain('1 added, 1 removed, 3 changed, 1 written again with the same value, 45 the same');
+    expect(out).toContain('1 added, 1 removed, 3 changed, 1 rewritten with the same value, 45 unchanged');
     expect((await call(at('diff', first, second, '--exit-code'))).code).toBe(1);
     expect((await call(at('diff', second, second, '--exit-code'))).code).toBe(0);
   });
 
-  test('--values shows them line by line, and what is masked stays so', async () => {
+  test('--values shows a line-by-line diff, and secrets stay masked', async () => {
     const { out } = await call(at('diff', first, second, '--values'));
     expect(out).toContain('@@ -4,7 +4,7 @@\n line 3\n line 4\n line 5\n-line 6\n+changed\n line 7');
     expect(out).toContain('-  "level": "info",\n+  "level": "debug",');
@@ -301,8 +301,8 @@ describe('diff', () => {
     expect(shown.out).toContain(`-  password: ${Buffer.from(PASSWORD).toString('base64')}\n`);
   });
 
-  test('a backup and the running cluster, in pages and at one revision', async () => {
-    expect((await call(at('diff', 'latest', 'live'))).out).toMatch(/\n0 added, 0 removed, 0 changed, 50 the same\n$/u);
+  test('compares a backup with the running cluster, in pages and at one revision', async () => {
+    expect((await call(at('diff', 'latest', 'live'))).out).toMatch(/\n0 added, 0 removed, 0 changed, 50 unchanged\n$/u);
     await cluster.fill({ keys: 2300, valueBytes: 20, prefix: '/fill/' });
     await put('/app/same', '2');
     const { json } = await call(at('diff', 'latest', 'live', '--json'));
@@ -331,49 +331,52 @@ describe('plain files', () => {
     expect((await call(['get', file, '/app/same'])).code).toBe(12);
   });
 
-  test.each(minorsUnderTest())('what etcdctl %s saved: plain, without trailer, compressed by others', async (minor) => {
-    await using other = await startCluster({ minor, members: 1 });
-    await other.etcdctl(['put', '/a/b', 'one']);
-    await other.etcdctl(['put', '/a/b', 'two']);
-    await other.fill({ keys: 300, valueBytes: 5000, prefix: '/a/c' });
-    const file = join(folder, `${minor}.db`);
-    await other.etcdctl(['snapshot', 'save', file], { endpoints: other.endpoints.slice(0, 1) });
-    const bare = join(folder, `${minor}-bare.db`);
-    writeFileSync(bare, Buffer.concat([readFileSync(file).subarray(0, -32), Buffer.alloc(65_536)]));
-    const zst = join(folder, `${minor}.db.zst`);
-    spawnSync(program('zstd'), ['-q', file, '-o', zst]);
-    const twice = join(folder, `${minor}-twice.zst`);
-    const half = Math.floor(readFileSync(file).length / 2);
-    for (const [part, bytes] of [readFileSync(file).subarray(0, half), readFileSync(file).subarray(half)].entries())
-      writeFileSync(`${twice}.${part}`, bytes);
-    const parts = [0, 1].map((part) => spawnSync(program('zstd'), ['-q', '-c', `${twice}.${part}`], { maxBuffer: 1e9 }).stdout);
-    writeFileSync(twice, Buffer.concat(parts));
-    for (const path of [file, bare, zst, twice]) {
-      const { code, json } = await call(['get', path, '/a/b', '--json']);
-      expect({ path, code, json }).toMatchObject({
-        code: 0,
-        json: { value: 'two', version: '2', snapshot: { name: path, store: null, indexed: false } },
-      });
-    }
-    expect((await call(['history', zst, '/a/b', '--json'])).json['history']).toMatchObject([
-      { version: '1', before: null },
-      { version: '2' },
-    ]);
-    expect((await call(['diff', file, zst, '--json'])).json).toMatchObject({ changes: [], counts: { same: 301 } });
-  });
+  test.each(minorsUnderTest())(
+    'reads a snapshot from etcdctl %s: plain, without a trailer, and compressed by other tools',
+    async (minor) => {
+      await using other = await startCluster({ minor, members: 1 });
+      await other.etcdctl(['put', '/a/b', 'one']);
+      await other.etcdctl(['put', '/a/b', 'two']);
+      await other.fill({ keys: 300, valueBytes: 5000, prefix: '/a/c' });
+      const file = join(folder, `${minor}.db`);
+      await other.etcdctl(['snapshot', 'save', file], { endpoints: other.endpoints.slice(0, 1) });
+      const bare = join(folder, `${minor}-bare.db`);
+      writeFileSync(bare, Buffer.concat([readFileSync(file).subarray(0, -32), Buffer.alloc(65_536)]));
+      const zst = join(folder, `${minor}.db.zst`);
+      spawnSync(program('zstd'), ['-q', file, '-o', zst]);
+      const twice = join(folder, `${minor}-twice.zst`);
+      const half = Math.floor(readFileSync(file).length / 2);
+      for (const [part, bytes] of [readFileSync(file).subarray(0, half), readFileSync(file).subarray(half)].entries())
+        writeFileSync(`${twice}.${part}`, bytes);
+      const parts = [0, 1].map((part) => spawnSync(program('zstd'), ['-q', '-c', `${twice}.${part}`], { maxBuffer: 1e9 }).stdout);
+      writeFileSync(twice, Buffer.concat(parts));
+      for (const path of [file, bare, zst, twice]) {
+        const { code, json } = await call(['get', path, '/a/b', '--json']);
+        expect({ path, code, json }).toMatchObject({
+          code: 0,
+          json: { value: 'two', version: '2', snapshot: { name: path, store: null, indexed: false } },
+        });
+      }
+      expect((await call(['history', zst, '/a/b', '--json'])).json['history']).toMatchObject([
+        { version: '1', before: null },
+        { version: '2' },
+      ]);
+      expect((await call(['diff', file, zst, '--json'])).json).toMatchObject({ changes: [], counts: { same: 301 } });
+    },
+  );
 
-  test('files that are none are named for what they are', async () => {
+  test('reports what a file is if it is not a snapshot', async () => {
     const make = (name: string, bytes: Buffer | string): string => {
       writeFileSync(join(folder, name), bytes);
       return join(folder, name);
     };
     const cases: readonly (readonly [string, number, RegExp])[] = [
-      [join(folder, 'not-there.db'), 10, /there is no file/u],
-      [folder, 2, /is a folder/u],
+      [join(folder, 'not-there.db'), 10, /the file .* does not exist/u],
+      [folder, 2, /is a directory/u],
       [make('empty.db', ''), 13, /is empty/u],
       [make('a.db', Buffer.from([0x1f, 0x8b, 8, 0])), 13, /a gzip file/u],
       [make('v2.snap', Buffer.from('\x08\x01\x12\x20\n\x1e{"Root":{"Path":"/"}}', 'latin1')), 13, /etcd 2/u],
-      [make('text.db', 'hello '.repeat(1000)), 13, /is a text: hello hello .*not a snapshot of etcd/u],
+      [make('text.db', 'hello '.repeat(1000)), 13, /is plain text: hello hello .*not an etcd 3 snapshot/u],
       [make('cut.db.zst', Buffer.from([0x28, 0xb5, 0x2f, 0xfd, 0])), 13, /frame 0/u],
     ];
     for (const [path, code, sentence] of cases) {
@@ -384,7 +387,7 @@ describe('plain files', () => {
   });
 });
 
-test('a reader that goes away ends a long list quietly', async () => {
+test('a long list stops quietly when its reader exits', async () => {
   const file = join(folder, 'many.db');
   await cluster.fill({ keys: 20_000, valueBytes: 10, prefix: '/many/' });
   await cluster.etcdctl(['snapshot', 'save', file]);

@@ -1,5 +1,5 @@
 // @programs age etcd-3.6
-/** docs/json.md, held to what the verbs print: every field in its tables is really there, and no other. */
+/** Checks docs/json.md against the output of the commands: every documented field is printed, and no other. */
 import { mkdirSync, readdirSync, renameSync, rmSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -22,20 +22,20 @@ import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 
 interface Documented {
   readonly path: string;
-  /** The text says that it may be absent. */
+  /** Whether the page documents the field as possibly absent. */
   readonly optional: boolean;
-  /** The object around it that may be absent. */
+  /** The enclosing object that may be absent. */
   readonly within?: string | undefined;
 }
 
-/** Fields by heading. */
+/** Returns the documented fields by heading. */
 function documented(): Map<string, Documented[]> {
   const text = readFileSync(new URL('../../../docs/json.md', import.meta.url), 'utf8');
   const sections = text.split(/^## /m).slice(1);
   return new Map(sections.map((section) => [section.split('\n')[0]!, fieldsOf(section.split('\n'))]));
 }
 
-/** Fields of an object are indented below it: `* a[]`, then `  * b, c: meaning`. */
+/** The fields of an object are indented below it: `* a[]`, then `  * b, c: meaning`. */
 function fieldsOf(lines: readonly string[]): Documented[] {
   const above: (Documented & { readonly indent: number })[] = [];
   return lines.flatMap((line, index) => {
@@ -55,19 +55,19 @@ function fieldsOf(lines: readonly string[]): Documented[] {
     const [object, ...others] = fields;
     if (object === undefined || others.length > 0) throw new Error(`fields below several objects: ${line}`);
     above.push({ ...object, indent });
-    // The object itself is a value only where it may be `null`.
+    // The object itself counts as a value only if it may be `null`.
     return meaning.includes('`null`') ? [{ ...object, optional: true }] : [];
   });
 }
 
-/** `backups[].copies[].store` and so on; an empty list or map is itself. */
+/** Returns paths such as `backups[].copies[].store`. An empty list is its own path. */
 function pathsOf(value: unknown, path = ''): string[] {
   if (Array.isArray(value)) return value.length === 0 ? [`${path}[]`] : value.flatMap((item: unknown) => pathsOf(item, `${path}[]`));
   if (typeof value !== 'object' || value === null) return [path];
   return Object.entries(value).flatMap(([key, item]) => pathsOf(item, path === '' ? key : `${path}.${key}`));
 }
 
-/** `a.*` stands for everything below; the page says once what every error has. */
+/** `a.*` matches everything below `a`. The page documents the fields of an error only once. */
 function covers(documentedPath: string, seen: string): boolean {
   if (!documentedPath.endsWith('.*')) return documentedPath === seen;
   const parent = documentedPath.slice(0, -2);
@@ -82,14 +82,14 @@ function isEmptyListOf(seen: string, documentedPath: string): boolean {
 
 const seen = new Map<string, Set<string>>();
 
-/** Headings of verbs that print the same. */
+/** These headings cover several commands with the same output. */
 const MAINTENANCE = 'compact, defrag, disarm';
 const MEMBERSHIP = 'member add, promote, remove';
 
-/** Runs the verb in this process and remembers which fields it printed. */
+/** Runs the command in this process and records which fields it printed. */
 async function call(heading: string, words: readonly string[], wanted: number): Promise<Record<string, unknown>> {
   const { code, stdout, stderr, json } = await called([...words, '--json']);
-  if (code !== wanted) throw new Error(`${words.join(' ')} ended with ${code}: ${stderr}\n${stdout}`);
+  if (code !== wanted) throw new Error(`${words.join(' ')} exited with ${code}: ${stderr}\n${stdout}`);
   const document = json();
   const paths = seen.get(heading) ?? seen.set(heading, new Set()).get(heading)!;
   for (const path of pathsOf(document)) paths.add(path);
@@ -112,7 +112,7 @@ beforeAll(async () => {
     },
   }));
   daemon = await startDaemon({
-    // Its slots at the full hour must not hold the lock that the verbs need.
+    // The daemon's hourly backups must not hold the lock that the commands need.
     clusters: { main: { endpoints: cluster.endpoints, coordinate: false } },
     stores: { disk: { type: 'local', path: join(folder, 'idle') } },
   });
@@ -123,7 +123,7 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-/** The data object of one of the backups: a compressed snapshot in a file. */
+/** Returns the data object of one backup, which is a compressed snapshot file. */
 function dataFile(): string {
   return join(
     disk,
@@ -132,13 +132,13 @@ function dataFile(): string {
   );
 }
 
-// One story, in order: each verb needs what those before it have made.
+// These tests run in order: each command needs what the earlier ones created.
 describe('what --json prints', () => {
   const from = (): string[] => ['--config', config];
 
   test('backup: complete, pruned, and partial', async () => {
     await call('backup', ['backup', ...from(), '--label', 'first', '--prune'], 0);
-    // A store that is a file takes nothing.
+    // A store whose path is a file accepts no writes.
     const blocked = join(folder, 'second');
     renameSync(blocked, join(folder, 'away'));
     writeFileSync(blocked, '');
@@ -167,7 +167,7 @@ describe('what --json prints', () => {
     await call('status', ['status', ...from()], 0);
   });
 
-  test('files beside a backup', async () => {
+  test('files stored with a backup', async () => {
     const identity = join(folder, 'identity.txt');
     await run(program('age-keygen'), ['-o', identity]);
     const recipient = /age1\w+/.exec(readFileSync(identity, 'utf8'))![0];
@@ -213,7 +213,7 @@ describe('what --json prints', () => {
     const target = [...initial, '--data-dir', join(folder, 'restored'), '--without', '/k/'];
     await call('restore --plan', ['restore', 'latest', '--plan', ...target, ...from()], 0);
     const manifest = join(folder, 'etcd.yaml');
-    // The pods have the folder with the backups.
+    // The pods mount the directory with the backups.
     writeFileSync(manifest, sidecarManifest().replace('mountPath: /tmp', `mountPath: ${folder}`));
     await call('restore --plan', ['restore', 'latest', '--plan', '--manifest', manifest, ...from()], 0);
     await call('restore', ['restore', 'latest', ...target, ...from()], 0);
@@ -263,7 +263,7 @@ describe('what --json prints', () => {
     expect((await call('accept-cluster', ['accept-cluster', '--from', restored], 0))['stores']).toEqual([{ store: 'local', error: null }]);
   });
 
-  test('get --put: looked at, and done', async () => {
+  test('get --put: dry run and real run', async () => {
     await cluster.etcdctl(['put', '/k/1', 'one']);
     await cluster.etcdctl(['put', '/k/2', 'two']);
     await call('backup', ['backup', ...from()], 0);
@@ -274,7 +274,7 @@ describe('what --json prints', () => {
     await call('get --put', ['get', 'latest', '/k/', '--put-prefix', ...from()], 0);
   });
 
-  test('compact, defrag and disarm, looked at and done', async () => {
+  test('compact, defrag and disarm: dry run and real run', async () => {
     const direct = ['--endpoints', cluster.endpoints.join(','), '--state-dir', join(folder, 'state'), '--settle', '0s'];
     for (let count = 0; count < 5; count++) await cluster.etcdctl(['put', '/k/3', String(count)]);
     await call(MAINTENANCE, ['compact', '--keep', '2', '--dry-run', ...direct], 0);
@@ -312,7 +312,7 @@ describe('what --json prints', () => {
     await call(MEMBERSHIP, ['member', 'remove', learner.name, '--yes', ...direct], 0);
   });
 
-  test('recorded changes', async () => {
+  test('the change log', async () => {
     await cluster.etcdctl(['put', '/k/1', 'one']);
     await call('backup', ['backup', ...from()], 0);
     const newest = readdirSync(join(disk, 'main'))
@@ -335,7 +335,7 @@ describe('what --json prints', () => {
     await call('history', ['history', 'latest', '/k/1', '--all', ...from()], 0);
   });
 
-  test('the logs of members', async () => {
+  test('member logs', async () => {
     for (const name of ['elections-3.6', 'wal-damaged-3.6'])
       await call('doctor --log', ['doctor', '--log', join('test/fixtures/etcd-logs', `${name}.txt`)], name.startsWith('wal') ? 15 : 0);
   });
@@ -377,9 +377,9 @@ describe('what --json prints', () => {
     await call('error', ['list', '--from', 's3://', '--cluster', 'X Y'], 2);
   });
 
-  test('every documented field was there, but for those that are said to be absent at times', () => {
+  test('every documented field was printed, except those documented as optional', () => {
     for (const [heading, fields] of documented()) {
-      // The daemon prints its word when it ends.
+      // The daemon prints its result only when it exits.
       if (heading === 'run') continue;
       const paths = [...(seen.get(heading === 'Errors' ? 'error' : heading) ?? [])];
       const missing = fields.filter(
@@ -392,7 +392,7 @@ describe('what --json prints', () => {
     }
   });
 
-  test('nothing was there that is not documented', () => {
+  test('no undocumented field was printed', () => {
     for (const [heading, paths] of seen) {
       const fields = documented().get(heading === 'error' ? 'Errors' : heading) ?? [];
       const strange = [...paths].filter((path) => !fields.some((field) => covers(field.path, path) || isEmptyListOf(path, field.path)));
@@ -400,7 +400,7 @@ describe('what --json prints', () => {
     }
   });
 
-  test('every verb has its table', () => {
+  test('every command has a section', () => {
     const headings = [...documented().keys()].flatMap((heading) => heading.split(', ').map((verb) => verb.split(' ')[0]));
     expect(VERBS.filter(({ name }) => !headings.includes(name)).map(({ name }) => name)).toEqual([]);
   });

@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** The verbs of maintenance on real clusters, as somebody types them. */
+/** Runs the maintenance commands against real clusters. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/run.ts';
@@ -15,7 +15,7 @@ import { encode } from '../../support/wire.ts';
 
 const DEFRAGMENT = 'etcdserverpb.Maintenance/Defragment';
 const MIB = 1024 * 1024;
-/** Large enough for some garbage, small enough to be full in a moment. */
+/** The quota is large enough for some garbage, and small enough to fill quickly. */
 const QUOTA = 64 * MIB;
 
 interface PlanJson {
@@ -56,7 +56,7 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-/** A line that somebody types: `ask` is what he answers; without it nobody sits there. */
+/** Runs a command line. `says` is the reply to the confirmation prompt; without it, the command runs non-interactively. */
 async function warden(
   at: Cluster,
   words: readonly string[],
@@ -85,15 +85,15 @@ async function sizes(members: readonly Member[] = cluster.members): Promise<numb
   return Promise.all(members.map(async (member) => (await member.status()).dbSize));
 }
 
-/** A third of the quota that nobody needs: keys that were written and deleted again. */
+/** Fills a third of the quota with garbage by writing keys and deleting them. */
 async function garbage(at: Cluster): Promise<void> {
   await at.fill({ keys: 2000, valueBytes: 10_000, prefix: '/garbage/', compressible: false });
   await at.etcdctl(['del', '--prefix', '/garbage/']);
 }
 
-// One story, in order: what is garbage for the first is gone for the next.
+// These tests run in order: each one depends on the state that the previous one left.
 describe('three members', () => {
-  test('compact: shown and refused without a terminal, done with --yes, and keeps the history that was asked for', async () => {
+  test('compact shows its plan and refuses without a terminal, runs with --yes, and keeps the requested history', async () => {
     await garbage(cluster);
     for (let count = 0; count < 120; count += 1)
       await cluster.members[0]!.rpc.call('etcdserverpb.KV/Put', encode([1, '/count'], [2, String(count)]));
@@ -107,12 +107,12 @@ describe('three members', () => {
     expect(done.code).toBe(0);
     const [action] = done.json().actions;
     expect(action).toMatchObject({ action: 'compact', member: null });
-    // Its own lock and record are revisions too.
+    // The command's own lock and record also add revisions.
     expect(BigInt(action!.revision!)).toBeGreaterThanOrEqual(revision - 100n);
     expect(BigInt(action!.revision!)).toBeLessThan(revision);
     const again = await warden(cluster, ['compact', '--keep', '1000']);
     expect(again.code).toBe(0);
-    expect(again.printed.join('\n')).toMatch(/nothing to do\nleft out \(keeps-everything\)/);
+    expect(again.printed.join('\n')).toMatch(/nothing to do\nskipped \(keeps-everything\)/);
     const unknown = await warden(cluster, ['compact', '--keep', '1h', '--json']);
     expect({ code: unknown.code, rules: unknown.json().plan.refusals.map(({ rule }) => rule) }).toEqual({
       code: 14,
@@ -141,12 +141,12 @@ describe('three members', () => {
         .filter((line) => line.length > 40),
     ).toEqual([]);
     expect(people.printed.join('\n')).toMatch(
-      /this command would do the following\nSTEP +ACTION +MEMBER +FREEZE +GAIN +REASON\n[^]*\nVERDICT +RULE/,
+      /this command would do the following\nSTEP +ACTION +MEMBER +PAUSE +GAIN +REASON\n[^]*\nVERDICT +RULE/,
     );
     expect(await sizes()).toEqual(before);
   });
 
-  test('defrag by name, id and endpoint; the member alone shrinks; who is not there is named', async () => {
+  test('defrag selects a member by name, ID or endpoint, shrinks only that member, and reports an unknown member', async () => {
     const [follower] = await cluster.followers();
     const wanted = follower!.name;
     const { memberId } = await follower!.status();
@@ -161,7 +161,7 @@ describe('three members', () => {
     const before = await sizes();
     const asked: string[] = [];
     const { code, printed, said } = await warden(cluster, ['defrag', '--member', wanted], { says: true, asked });
-    expect({ code, asked }).toEqual({ code: 0, asked: [`defrag ${wanted}, freezing ${wanted}?`] });
+    expect({ code, asked }).toEqual({ code: 0, asked: [`defrag ${wanted}, pausing ${wanted}?`] });
     expect(said.join('\n')).not.toContain('the whole cluster');
     expect(printed.join('\n')).toMatch(
       /^ACTION +MEMBER +TOOK +PREDICTED +BEFORE +AFTER +FREED\ndefrag +m\d[^]*done; 1 member defragmented, .* freed$/,
@@ -171,16 +171,16 @@ describe('three members', () => {
     expect(shrunk).toEqual(cluster.members.map((member) => member === follower));
   });
 
-  test('defrag alone does what a threshold names', async () => {
+  test('defrag without --all or --member only defragments members that exceed a threshold', async () => {
     const nothing = await warden(cluster, ['defrag', '--yes']);
     expect(nothing.code).toBe(0);
     expect(nothing.printed.join('\n')).toContain('nothing to do');
     const { plan } = (await warden(cluster, ['defrag', '--dry-run', '--json', '--min-free', '5MiB', '--min-gain', '5MiB'])).json();
-    // In the cooldown of the one that was done by hand only those two have too much free.
+    // The manually defragmented member is in its cooldown, so only the other two have too much free space.
     expect(plan.steps.map(({ action }) => action)).toEqual(['defrag', 'move-leader', 'defrag']);
   });
 
-  test('defrag --all --yes: every member, the leader after it has handed over', async () => {
+  test('defrag --all --yes defragments every member, and the leader after a leadership transfer', async () => {
     const leader = (await cluster.leader()).name;
     const done = await warden(cluster, ['defrag', '--all', '--yes', '--json']);
     expect(done.code).toBe(0);
@@ -191,10 +191,10 @@ describe('three members', () => {
     expect(Math.max(...(await sizes()))).toBeLessThan(5 * MIB);
   });
 
-  test('status shows sizes with the quota, the last defragmentation, what is next and why not now', async () => {
+  test('status shows sizes, the quota, the last defragmentation and the next maintenance', async () => {
     const { code, printed } = await warden(cluster, ['status', '--from', join(folder, 'nowhere')]);
     const text = printed.join('\n');
-    expect(code).toBe(1); // there is no backup
+    expect(code).toBe(1); // There is no backup.
     expect(text).toMatch(/^cluster default \([0-9a-f]+\): has quorum, leader m\d, term \d+, etcd 3\.6\.\d+\nMEMBER /);
     expect(text).toMatch(/^m1 .* 64\.0 MiB +\d+% .* ago +-$/m);
     expect(text).toContain('quota: reported by the members');
@@ -203,7 +203,7 @@ describe('three members', () => {
     expect(text).toMatch(/^forecast: /m);
   });
 
-  test('without a file and a store, with the variables of etcdctl', async () => {
+  test('works with the etcdctl environment variables, without a configuration file or a store', async () => {
     const result = await runWarden(['defrag', '--dry-run', '--json'], { env: { ETCDCTL_ENDPOINTS: cluster.endpoints[0]! } });
     expect({ code: result.code, stderr: result.stderr }).toEqual({ code: 0, stderr: '' });
     expect(
@@ -214,7 +214,7 @@ describe('three members', () => {
     ).toEqual(['m1', 'm2', 'm3']);
   });
 
-  test('H12: out of space, disarm is refused while members are too full, and says what to do', async () => {
+  test('under NOSPACE, disarm is refused while members are too full, and shows what to do', async () => {
     await cluster.exhaustQuota();
     const { code, printed } = await warden(cluster, ['disarm', '--yes']);
     expect(code).toBe(14);
@@ -224,24 +224,24 @@ describe('three members', () => {
     expect((await cluster.alarms()).length).toBeGreaterThan(0);
   });
 
-  test('H25: defrag --all --yes does the whole cure: compacts, defragments, disarms, and writes are accepted', async () => {
+  test('defrag --all --yes recovers from NOSPACE: it compacts, defragments and disarms, and writes are accepted', async () => {
     await cluster.etcdctl(['del', '--prefix', '/quota/']);
-    // A revision after it: what is kept at the revision of a compaction is what lived then.
+    // One more revision is needed, because a compaction keeps what was live at its revision.
     await cluster.etcdctl(['del', '/count']);
     const looked = await warden(cluster, ['defrag', '--all', '--dry-run', '--emergency-keep-revisions', '1']);
     expect(looked.printed.join('\n')).toMatch(
-      /NOSPACE is armed; this command would do the following\n[^]* compact [^]* defrag [^]* disarm /,
+      /NOSPACE is active; this command would do the following\n[^]* compact [^]* defrag [^]* disarm /,
     );
     const cured = await warden(cluster, ['defrag', '--all', '--yes', '--emergency-keep-revisions', '1']);
     expect({ code: cured.code, printed: cured.printed.join('\n') }).toMatchObject({ code: 0 });
     expect(cured.printed.join('\n')).toMatch(/^compact [^]*^defrag [^]*^disarm [^]*: done; 3 members defragmented/m);
     expect(await cluster.alarms()).toEqual([]);
     expect(await cluster.etcdctl(['put', '/after', 'x'])).toContain('OK');
-    // Nothing of ours is left but the record.
+    // The maintenance record is the only etcd-warden key that remains.
     expect(await cluster.etcdctl(['get', '--prefix', '/etcd-warden/', '--keys-only'])).toMatch(/^\/etcd-warden\/maintenance\/default\s*$/);
   });
 
-  test('H26: out of space with a member down it compacts, refuses the rest and names the two ways out; --degraded is one', async () => {
+  test('under NOSPACE with a member down, defrag compacts, refuses the rest and names two options, one of which is --degraded', async () => {
     await cluster.etcdctl(['put', '/after', 'x']);
     await cluster.exhaustQuota();
     await cluster.etcdctl(['del', '--prefix', '/quota/']);
@@ -256,8 +256,8 @@ describe('three members', () => {
     );
     const before = await sizes(cluster.members.filter((member) => member !== down));
     const degraded = await warden(cluster, [...cure, '--degraded']);
-    expect(degraded.said.join(' ').replaceAll('\n', ' ')).toContain('warning: the whole cluster stops');
-    // Although the size of the one that is down is not known: should it be too large, it arms the alarm again.
+    expect(degraded.said.join(' ').replaceAll('\n', ' ')).toContain('warning: the whole cluster is unavailable');
+    // The size of the down member is unknown. If it is too large, that member raises the alarm again.
     expect(degraded.code, degraded.printed.join('\n')).toBe(0);
     const after = await sizes(cluster.members.filter((member) => member !== down));
     after.forEach((size, index) => expect(size).toBeLessThan(before[index]! / 2));
@@ -268,7 +268,7 @@ describe('three members', () => {
 });
 
 describe('one member', () => {
-  test('H26: is not frozen without --yes; whoever is asked reads that the cluster stops; with --yes it is done', async () => {
+  test('is only defragmented with --yes, and the prompt warns that the cluster will be unavailable', async () => {
     await garbage(single);
     await warden(single, ['compact', '--keep', '1', '--yes']);
     const refused = await warden(single, ['defrag', '--all']);
@@ -276,15 +276,15 @@ describe('one member', () => {
     const asked: string[] = [];
     const no = await warden(single, ['defrag', '--all'], { says: false, asked });
     expect(no.code).toBe(14);
-    expect(asked).toEqual([expect.stringContaining('THE WHOLE CLUSTER STOPS')]);
-    expect(no.said.join(' ').replaceAll('\n', ' ')).toContain('the whole cluster stops for about');
+    expect(asked).toEqual([expect.stringContaining('THE WHOLE CLUSTER WILL BE UNAVAILABLE')]);
+    expect(no.said.join(' ').replaceAll('\n', ' ')).toContain('the whole cluster is unavailable for about');
     const [before] = await sizes(single.members);
     expect((await warden(single, ['defrag', '--all', '--yes'])).code).toBe(0);
     expect((await sizes(single.members))[0]).toBeLessThan(before! / 2);
   });
 
-  test('H12: disarm clears an alarm without cause, and only after a yes', async () => {
-    expect((await warden(single, ['disarm', '--yes'])).printed.join('\n')).toMatch(/nothing to do\nleft out \(not-armed\)/);
+  test('disarm clears a stale alarm, and only after confirmation', async () => {
+    expect((await warden(single, ['disarm', '--yes'])).printed.join('\n')).toMatch(/nothing to do\nskipped \(not-armed\)/);
     await single.raiseAlarm('NOSPACE', single.members[0]!);
     expect((await warden(single, ['disarm', '--yes', '--json'])).json()).toMatchObject({
       outcome: 'done',
@@ -299,7 +299,7 @@ describe('one member', () => {
     expect(await single.alarms()).toEqual([]);
   });
 
-  test('H2: while a member is frozen nobody else gets the lock; interrupted, it ends at once with 130 and says so', async () => {
+  test('the lock is held during a defragmentation; when interrupted, the command reports it and exits immediately with code 130', async () => {
     const [member] = single.members;
     await using proxy = await startGrpcProxy(member!.endpoint);
     const { promise: held, resolve: release } = Promise.withResolvers<void>();
@@ -313,19 +313,19 @@ describe('one member', () => {
     const other = openCoordination(single.access(), { keyPrefix: '/etcd-warden' });
     expect(await other.lock('a test')).toMatchObject({ outcome: 'held-by-other' });
     await other.close();
-    // A person waits, instead of trying again.
+    // A manual command waits for the lock, so that the operator need not retry.
     const second = warden(single, ['defrag', '--all', '--yes']);
     running.kill('SIGINT');
     const { code, stdout, stderr } = await running.done;
     expect({ code, stdout }).toEqual({ code: 130, stdout: '' });
     expect(stderr).toMatch(/SIGINT: stopping[^]*error: .*during the defragmentation of m1.*\nhint: /);
     release();
-    // It is never asked a second time (H3), and nothing of ours is left that would keep the next one out.
+    // The Defragment call is never retried, and nothing is left that would block the next command.
     expect(proxy.calls(DEFRAGMENT)).toBe(1);
     expect((await second).code).toBe(0);
   });
 
-  test('H13: a learner is never defragmented', async () => {
+  test('a learner is never defragmented', async () => {
     const learner = await single.addLearner();
     const asked = await warden(single, ['defrag', '--member', learner.endpoint, '--yes', '--json']);
     expect(asked.code).toBe(14);
@@ -334,7 +334,7 @@ describe('one member', () => {
     expect(all.plan.steps.map(({ members }) => members)).toEqual([['m1']]);
   });
 
-  test('H12: CORRUPT stops everything, and status shouts', async () => {
+  test('CORRUPT blocks all maintenance, and status reports it first', async () => {
     await single.raiseAlarm('NOSPACE', single.members[0]!);
     await single.raiseAlarm('CORRUPT', single.members[0]!);
     for (const words of [['defrag', '--all'], ['compact', '--keep', '1'], ['disarm']]) {

@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** A name that does harm where it stands unquoted in a command, and everything that is printed about its member. */
+/** Checks all output about a member whose name is dangerous if it appears unquoted in a command. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Finding } from '../../../src/doctor/types.ts';
@@ -12,7 +12,7 @@ import { clusterOf, modelOf } from '../../support/page-models.ts';
 import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 
 const NAME = 'm3 $(id)';
-/** Where a command or a setting begins that a person may paste: on a line of its own, or marked in a sentence. */
+/** Matches the start of a command or setting that an operator may paste, on its own line or marked within a sentence. */
 const PASTED =
   /(?:^|`|: |\| |&& )\s*(?:etcd-warden|etcdctl|etcdutl|etcd|systemctl|kubectl|mv|rm|ssh|cat|tar|chown|mkdir)(?= )|^\s*(?:'?--[a-z]|ETCD_[A-Z_]+=)/gm;
 
@@ -28,7 +28,7 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-/** Each place where a shell would run `id`. A command ends with its line, or with the backtick that marks its end in a sentence. */
+/** Finds each position where a shell would run `id`. A command ends at the end of its line or at its closing backtick. */
 function harmful(text: string): string[] {
   return [...text.matchAll(PASTED)].flatMap(({ index, 0: start }) => {
     let quoted = start.includes("'");
@@ -42,7 +42,7 @@ function harmful(text: string): string[] {
   });
 }
 
-/** The texts of a JSON document, without the settings that programs read as they are. */
+/** Returns the strings in a JSON document, except for settings that other tools read verbatim. */
 function textsOf(value: unknown, key = ''): string[] {
   if (typeof value === 'string') return [value];
   if (typeof value !== 'object' || value === null || ['flags', 'environment'].includes(key)) return [];
@@ -71,13 +71,13 @@ async function expectQuoted(...words: readonly string[]): Promise<string> {
   return said.join('\n');
 }
 
-test('the search for harm finds it', () => {
+test('the detector finds unquoted names', () => {
   expect(harmful(`start it, or \`etcd-warden member replace ${NAME}\``)).toHaveLength(1);
   expect(harmful(`ETCD_NAME="${NAME}"\n  --name=${NAME}`)).toHaveLength(2);
   expect(harmful(`${NAME} is down: \`etcd-warden member replace '${NAME}'\`, or start ${NAME}`)).toEqual([]);
 });
 
-test('commands in every output quote the name of a member', async () => {
+test('commands in all output quote the member name', async () => {
   const store = join(folder, 'store');
   const onDisk = ['--data-dir', join(folder, 'data $(id)')];
   const printed = [
@@ -97,7 +97,7 @@ test('commands in every output quote the name of a member', async () => {
   expect(printed.join('\n')).toContain(`etcd-warden member replace '${NAME}'`);
   expect(printed.join('\n')).toContain(`member add '${NAME}'`);
 
-  // What the daemon shows and sends of the same findings.
+  // The daemon shows the same findings on its status page and sends them as notifications.
   const report = await called(['doctor', '--from', store, '--endpoints', cluster.members[0]!.endpoint, '--json']);
   const { checks } = report.json<{ checks: { findings: Finding[] }[] }>();
   const findings = checks.flatMap((check) => check.findings);

@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** docs/zh-CN/practices.md: its commands, run on a real cluster, print what the page shows. */
+/** Runs the commands of docs/zh-CN/practices.md on a real cluster, and checks that they print what the page shows. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -29,7 +29,7 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-/** A command behind a prompt, and the lines below it. */
+/** Finds a command after a shell prompt, and the output lines below it. */
 function example(beginning: string): Example {
   const blocks = [...PAGE.matchAll(/^```\w*\n([^]*?)^```$/gm)].map(([, block]) => block!.trimEnd().split('\n'));
   const found = blocks.find(([first]) => first!.startsWith(`$ etcd-warden ${beginning}`));
@@ -37,7 +37,7 @@ function example(beginning: string): Example {
   return { command: found[0]!.slice('$ etcd-warden '.length), output: found.slice(1).filter((line) => line !== '...') };
 }
 
-/** The machines and folders of the page are those of the test. */
+/** Replaces the hosts and directories of the page with those of the test. */
 function here(text: string): string {
   return cluster.members
     .reduce(
@@ -49,7 +49,7 @@ function here(text: string): string {
     .replaceAll('/var/lib/etcd', cluster.members[0]!.dataDir);
 }
 
-/** Without what differs from run to run: ids, names, numbers, and the width of columns. */
+/** Removes what differs between runs: IDs, names, numbers and column widths. */
 function shape(line: string): string {
   return line
     .replaceAll(/\b\d{8}T\d+Z(?:-\w+)?/g, 'ID')
@@ -80,7 +80,7 @@ async function expectRuns(beginning: string, env?: Readonly<Record<string, strin
   expectShown(shown, await run(here(shown.command), env));
 }
 
-// One story, in order: the backup holds what was written after the cure.
+// These tests run in order: the backup contains what was written after the NOSPACE recovery.
 test('space exceeded: one command makes the cluster accept writes again', async () => {
   await cluster.exhaustQuota();
   for (const member of cluster.members) await cluster.raiseAlarm('NOSPACE', member);
@@ -90,7 +90,7 @@ test('space exceeded: one command makes the cluster accept writes again', async 
   expect(await cluster.etcdctl(['put', '/registry/configmaps/shop/banner', 'hello'])).toContain('OK');
 });
 
-test('a backup, and its restore on every member', async () => {
+test('a backup is taken and restored on every member', async () => {
   await expectRuns('backup');
   await Promise.all(cluster.members.map((member) => member.kill()));
   const shown = example('restore 2026');
@@ -105,12 +105,12 @@ test('a backup, and its restore on every member', async () => {
   await expectRuns('restore --check');
 });
 
-test('a member with another cluster ID', async () => {
+test('a member with a different cluster ID is diagnosed', async () => {
   await BREAKS['it was started as a new cluster']!(cluster.members[2]!, cluster, folder);
   await expectRuns('member replace m3 --dry-run');
 });
 
-test('a test message to each receiver', async () => {
+test('a test notification reaches each receiver', async () => {
   const receiver = await startReceiver();
   const config = join(folder, 'config.yaml');
   const [, notify] = /```yaml\n([^]*?)```/.exec(PAGE)!;

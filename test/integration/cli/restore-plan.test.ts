@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** The plan that the command line prints, of backups without an etcd. */
+/** Checks the restore plan that the CLI prints, mostly for seeded backups that need no etcd. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -39,7 +39,7 @@ async function call(...words: string[]): Promise<{ readonly code: number; readon
 }
 
 describe('restore --plan', () => {
-  test('names the data of the etcd that runs here, unless it is of another cluster with the same port', async () => {
+  test('uses the data directory of the local etcd, unless that etcd belongs to a different cluster with the same port', async () => {
     await using other = await startCluster({ minor: '3.6', members: 1 });
     const [endpoint = ''] = other.endpoints;
     const own = join(folder, 'own');
@@ -51,7 +51,7 @@ describe('restore --plan', () => {
     expect(await planned(own)).toContain(`--data-dir ${place}`);
     expect(await planned(store)).not.toContain(dirname(place));
 
-    // Another shell may not have the variable.
+    // The environment variable may not be set in another shell.
     const config = join(folder, 'named-by-variable.yaml');
     writeFileSync(
       config,
@@ -61,7 +61,7 @@ describe('restore --plan', () => {
     expect(fromDisk.stdout).toContain(`    etcd-warden accept-cluster --config ${config}`);
   });
 
-  test('speaks of the members of the configuration, and repeats what names store and cluster', async () => {
+  test('uses the configured members, and repeats the flags that select store and cluster', async () => {
     const config = join(folder, 'config.yaml');
     writeFileSync(
       config,
@@ -93,7 +93,7 @@ describe('restore --plan', () => {
     expect(members[0]!.restore).toContain(`--config ${config} --cluster prod`);
   });
 
-  test('is made for the members of the backup, at their addresses, when none are named', async () => {
+  test('uses the members and addresses of the backup when no members are specified', async () => {
     await using cluster = await startCluster({ minor: '3.6', members: 3 });
     const taken = join(folder, 'of-three');
     const access = ['--endpoints', cluster.endpoints.join(','), '--state-dir', folder];
@@ -110,21 +110,21 @@ describe('restore --plan', () => {
     const alone = await runWarden(['restore', '--latest', '--from', taken, '--data-dir', join(folder, 'alone'), '--state-dir', folder]);
     expect(alone.code, alone.stderr).toBe(0);
     expect(`${alone.stdout} ${alone.stderr}`.replaceAll(/\s+/g, ' ')).toMatch(
-      /the old cluster had 3 members \(m1, m2, m3\), and the new one has only one/,
+      /the old cluster had 3 members \(m1, m2, m3\), but the new cluster has only one/,
     );
 
-    // Pods cannot read the disk of the member that is left, so a backup of it comes first.
+    // Pods cannot read the disk of the surviving member, so the plan first backs it up.
     await cluster.etcdctl(['put', 'later', '1']);
     await Promise.all(cluster.members.slice(1).map((member) => member.kill('SIGKILL')));
     const manifest = join(folder, 'survivor.yaml');
     writeFileSync(manifest, sidecarManifest().replace('mountPath: /tmp', `mountPath: ${folder}`));
     const first = async (): Promise<readonly string[] | undefined> =>
       (await call('--latest', '--plan', '--manifest', manifest, '--from', taken, ...access, '--json')).json().steps[0]?.commands;
-    // The last member notices the loss after an election timeout.
+    // The surviving member detects the loss after an election timeout.
     await expect.poll(first, { timeout: 60_000 }).toEqual([expect.stringMatching(/^etcd-warden backup /)]);
   });
 
-  test('names the data directory of the etcd that runs here', async () => {
+  test('uses the data directory of the local etcd', async () => {
     await using cluster = await startCluster({ minor: '3.6' });
     const taken = join(folder, 'of-one');
     const access = ['--endpoints', cluster.endpoints.join(','), '--state-dir', folder];
@@ -133,24 +133,26 @@ describe('restore --plan', () => {
     expect(members.map(({ dataDir }) => dataDir)).toEqual([cluster.members[0]!.dataDir]);
   });
 
-  test('shows what would be refused, and says it in text too', async () => {
+  test('shows what would be refused, also in text output', async () => {
     const words = ['20261120T09', '--from', store, '--endpoints', NO_MEMBER, '--state-dir', folder];
     const { code, text } = await call(...words, '--data-dir', folder, '--plan');
     expect(code).toBe(0);
     expect(text).toMatch(/^this restore would currently be refused: .* is suspect: CORRUPT was armed/);
-    expect(text).toContain(`this restore would currently be refused: ${folder} is not a data directory of etcd`);
-    expect(text).toContain('is used because it was named, although it is suspect');
+    expect(text).toContain(`this restore would currently be refused: ${folder} is not an etcd data directory`);
+    expect(text).toContain('is used because you specified it, although it is suspect');
     const refused = await call(...words, '--data-dir', folder);
     expect(refused).toMatchObject({
       code: 14,
-      said: expect.stringContaining(`note: a further reason to refuse this restore: the data directory ${folder} is not empty`),
+      said: expect.stringContaining(
+        `note: this restore is also refused because of another problem: the data directory ${folder} is not empty`,
+      ),
     });
     expect(refused.said).toContain('error: 20261120T09');
     const free = await call(...words, '--data-dir', join(folder, 'free'), '--plan', '--accept-suspect', '--json');
     expect(free.json().refusals).toEqual([]);
   });
 
-  test('is what there is on RKE2 and k3s; a data directory is made only where one is named', async () => {
+  test('is the only mode on RKE2 and k3s, unless a data directory is specified', async () => {
     const words = ['--latest', '--from', store, '--endpoints', NO_MEMBER, '--platform', 'k3s', '--state-dir', folder];
     expect(await call(...words, '--plan')).toMatchObject({ code: 0, text: expect.stringContaining('--cluster-reset') });
     expect(await call(...words)).toMatchObject({ code: 14, said: expect.stringContaining('--plan') });
@@ -166,7 +168,7 @@ describe('restore --plan for a StatefulSet', () => {
     return path;
   };
 
-  test('names one backup in each Job, whatever form the manifest has', async () => {
+  test('uses the same backup in each Job, for any manifest format', async () => {
     // The daemon of these pods has a volume with the backups.
     const text = sidecarManifest().replace('mountPath: /tmp', `mountPath: ${folder}`);
     const asJson = JSON.stringify({ kind: 'List', items: readManifests(text, 'the manifest') });
@@ -187,13 +189,13 @@ describe('restore --plan for a StatefulSet', () => {
     expect(shown.text).toContain('| sed "s/ORDINAL/$n/g" | kubectl replace --force -f -');
   });
 
-  test('is offered if the members are named like pods', async () => {
+  test('is suggested if the members are named like pods', async () => {
     const pods = 'etcd-0=http://etcd-0.etcd:2380,etcd-1=http://etcd-1.etcd:2380';
     const { notes } = (await planned('--from', store, '--platform', 'plain', '--initial-cluster', pods, '--json')).json();
-    expect(notes.join('\n')).toContain('add --manifest with what `kubectl get statefulset etcd -o yaml` prints');
+    expect(notes.join('\n')).toContain('add --manifest with the output of `kubectl get statefulset etcd -o yaml`');
   });
 
-  test('says what is missing, and which folder no pod can read', async () => {
+  test('reports what is missing, and which directory the pods cannot read', async () => {
     const own = write('bitnami.yaml', bitnamiManifest());
     const from = ['--from', store];
     expect(await planned('--platform', 'statefulset', ...from)).toMatchObject({ code: 2, said: expect.stringContaining('--manifest -') });
@@ -204,7 +206,7 @@ describe('restore --plan for a StatefulSet', () => {
     });
     expect(await planned('--manifest', own, '--image', 'a', ...from)).toMatchObject({
       code: 14,
-      said: expect.stringContaining(`the pods cannot read ${store}, a folder of this machine`),
+      said: expect.stringContaining(`the pods cannot read ${store}, a directory on this host`),
     });
     expect(await planned('--manifest', own, '--platform', 'k3s', ...from)).toMatchObject({
       code: 2,
@@ -214,7 +216,7 @@ describe('restore --plan for a StatefulSet', () => {
   });
 });
 
-test('what belongs to --check is of no use without it', async () => {
+test('the flags of --check are rejected without --check', async () => {
   for (const words of [
     ['--record', 'x'],
     ['--timeout', '5s'],

@@ -1,5 +1,5 @@
 // @programs age etcd-3.4 etcd-3.5 etcd-3.6 etcd-3.7 versitygw zstd
-/** `restore` as people type it, with real etcd before and after. */
+/** Runs `restore` as an operator does, with a real etcd before and after. */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -82,7 +82,10 @@ interface Restored {
   readonly error: { readonly code: string; readonly message: string; readonly hint?: string };
 }
 
-/** In this process, without a file: one store, a state folder of its own. Nothing runs at the endpoint that is asked unless a test names one. */
+/**
+ * Runs the CLI in this process with one store, its own state directory and no configuration file. Nothing listens at
+ * the endpoint unless a test specifies one.
+ */
 async function warden(verb: string, ...words: string[]): Promise<Said> {
   const output = recordedOutput();
   const quiet = words.includes('--endpoints') ? [] : ['--endpoints', 'http://127.0.0.1:1'];
@@ -94,7 +97,10 @@ async function warden(verb: string, ...words: string[]): Promise<Said> {
   return { code, stdout, stderr: output.said.join('\n'), json: <T>() => JSON.parse(stdout) as T };
 }
 
-/** Ports are chosen long before etcd listens on them: somebody may take one meanwhile. The body gets a folder of its own. */
+/**
+ * Retries on a port conflict: ports are chosen long before etcd listens on them, so another process may take one. Each
+ * attempt gets its own directory.
+ */
 function onFreePorts(body: (place: string) => Promise<void>): () => Promise<void> {
   return async () => {
     for (let attempt = 1; ; attempt++) {
@@ -120,7 +126,7 @@ function manifests(of = store): Manifest[] {
     .map((name) => JSON.parse(readFileSync(join(of, 'default', name), 'utf8')) as Manifest);
 }
 
-/** The same backups in a store of their own, so that a test may damage them. */
+/** Copies the backups to a separate store, so that a test can damage them. */
 async function copyOfStore(where = place): Promise<string> {
   const copy = join(where, 'copied');
   await run('cp', ['-a', store, copy]);
@@ -144,7 +150,7 @@ function words(site: Site, sites: readonly Site[]): string[] {
 }
 
 test(
-  'three separate invocations make one cluster, the last one while the other two serve already',
+  'three separate invocations create one cluster, the last while the other two members are already serving',
   onFreePorts(async (place) => {
     const sites = await newSites(3, place);
     const [newest] = manifests().toReversed();
@@ -157,20 +163,20 @@ test(
     };
     const first = await invoke(sites[0]!);
     const second = await invoke(sites[1]!);
-    // These two are a quorum, and serve; the third joins them as what it is in their eyes, a member that was away from the beginning.
+    // These two members form a quorum and serve. To them, the third is a member that has been down from the start.
     await using early = await startRestored({ minor: MINOR, sites: sites.slice(0, 2), token: first.token });
     await early.etcdctl(['put', 'written', 'early']);
     const third = await invoke(sites[2]!);
     for (const each of [second, third])
       expect(each).toMatchObject({ clusterId: first.clusterId, token: first.token, members: first.members, hash: first.hash });
-    // What the others need is told where they are restored, and their places are known.
+    // The steps only concern this member: the steps for the others are printed on their hosts, where their paths are known.
     expect(new Set(third.steps.flatMap(({ member }) => member ?? []))).toEqual(new Set(['m3']));
     await using late = await startRestored({ minor: MINOR, sites: sites.slice(2), token: first.token });
     expect(await late.etcdctl(['get', 'written', '--print-value-only'])).toBe('early\n');
     const counted = await late.etcdctl(['get', '', '--prefix', '--count-only', '--write-out=fields']);
     expect(counted).toContain(`"Count" : ${first.keyCount + 1}`);
 
-    // Once it was started, its log is more than the backup: another restore of it is refused while the others run.
+    // Once a member has started, its log has more than the backup, so restoring it again is refused while the others run.
     await late.stop();
     removeFolder(sites[2]!.dataDir);
     const again = await restore(newest!.id, ...words(sites[2]!, sites));
@@ -180,20 +186,20 @@ test(
       hint: expect.stringContaining('etcd-warden member replace m3') as string,
     });
 
-    // Another attempt never talks to the first.
+    // A second attempt has a different cluster ID, so it never communicates with the first.
     const other = await restore(newest!.id, '--plan', ...words(sites[0]!, sites), '--attempt', '2');
     expect(other.json().clusterId).not.toBe(first.clusterId);
-    // And while two of these three answer with another id, it is refused.
+    // That attempt is refused while two of the three members respond with a different cluster ID.
     const beside = await restore(newest!.id, ...words({ ...sites[0]!, dataDir: join(place, 'beside') }, sites), '--attempt', '2');
     expect(beside).toMatchObject({ code: 14 });
-    expect(beside.json().error.message).toContain('2 of 3 members already run');
+    expect(beside.json().error.message).toContain('2 of 3 members are already running');
     expect(beside.json().error.hint).toContain('etcd-warden member replace m1');
     expect(existsSync(join(place, 'beside'))).toBe(false);
   }),
 );
 
 test(
-  'several members on one machine come out of one reading, and the store is told',
+  'several members on one host are restored from one read, and the restore is recorded in the store',
   onFreePorts(async (place) => {
     const sites = await newSites(3, place);
     const own = await copyOfStore(place);
@@ -225,8 +231,8 @@ test(
   }),
 );
 
-describe('what it starts from', () => {
-  test('without a flag of etcdutl it makes what etcdutl would: one member named default', async () => {
+describe('the source of a restore', () => {
+  test('without etcdutl flags, the result matches that of etcdutl: one member named default', async () => {
     const said = await restore('latest', '--data-dir', join(place, 'data'));
     expect(said).toMatchObject({ code: 0 });
     expect(said.json()).toMatchObject({
@@ -244,7 +250,7 @@ describe('what it starts from', () => {
     expect(JSON.parse(status)).toMatchObject({ revision: Number(said.json().revision) });
   });
 
-  test('an older revision out of a backup, or of whichever holds it', async () => {
+  test('restores an older revision from a given backup, or from any backup that contains it', async () => {
     const [older, newer] = manifests();
     const revision = String(BigInt(older!.revision) - 1n);
     const named = await restore(older!.id, '--revision', revision, '--data-dir', join(place, 'named'));
@@ -256,22 +262,22 @@ describe('what it starts from', () => {
     expect(none).toMatchObject({ code: 10 });
     expect(none.json().error).toMatchObject({
       code: 'revision-future',
-      hint: `the verified backups hold revisions 1 to ${newer!.revision}`,
+      hint: `the verified backups contain revisions 1 to ${newer!.revision}`,
     });
   });
 
-  test('a time picks the backup, and the gap is said', async () => {
+  test('a time selects the backup, and the gap is reported', async () => {
     const older = manifests()[0]!;
     const said = await warden('restore', '--at', older.time, '--from', store, '--data-dir', join(place, 'data'));
     expect(said).toMatchObject({ code: 0 });
-    expect(said.stdout).toContain(`from ${older.id} in ${store}: the SHA-256 is right`);
+    expect(said.stdout).toContain(`from ${older.id} in ${store}: the SHA-256 matches`);
     expect(said.stdout).toContain(`recorded in ${store}, so that`);
     expect(said.stdout).toContain('NOT FINISHED');
-    expect(said.stderr).toContain(`note: ${older.id} was begun 0s before ${older.time}`);
+    expect(said.stderr).toContain(`note: ${older.id} was started 0s before ${older.time}`);
     expect((await restore('--at', '2020-01-01', '--data-dir', join(place, 'none'))).code).toBe(10);
   });
 
-  test('a file in any wrapping makes one and the same cluster', async () => {
+  test('a snapshot file gives the same cluster in every encoding', async () => {
     const plain = join(place, 'snapshot.db');
     expect((await warden('export', 'latest', plain, '--from', store)).code).toBe(0);
     const bare = join(place, 'bare.db');
@@ -298,7 +304,7 @@ describe('what it starts from', () => {
     }
     for (const each of made)
       expect(each).toMatchObject({ token: made[0]!.token, clusterId: made[0]!.clusterId, hash: made[0]!.hash, announced: [] });
-    expect(made[1]!.notes).toEqual([expect.stringContaining('has no trailer')]);
+    expect(made[1]!.notes).toEqual([expect.stringContaining('has no SHA-256 trailer')]);
     const torn = join(place, 'torn.db');
     const bytes = readFileSync(plain);
     bytes[bytes.length - 1]! ^= 1;
@@ -308,7 +314,7 @@ describe('what it starts from', () => {
     expect(existsSync(join(place, 'torn'))).toBe(false);
   });
 
-  test('regression: an empty store is no success', async () => {
+  test('regression: a restore from an empty store fails', async () => {
     const empty = join(place, 'empty');
     mkdirSync(empty);
     const said = await warden('restore', '--latest', '--from', empty, '--data-dir', join(place, 'data'), '--json');
@@ -316,7 +322,7 @@ describe('what it starts from', () => {
     expect(readdirSync(place)).toEqual(['empty']);
   });
 
-  test('regression: a corrupt newest backup fails with the names of older ones, and nothing is left; another store steps in', async () => {
+  test('regression: a corrupt newest backup fails, lists older backups and leaves nothing behind; another store is used as a fallback', async () => {
     const [older, newer] = manifests();
     const bad = await copyOfStore();
     damage(bad, newer!);
@@ -324,21 +330,21 @@ describe('what it starts from', () => {
     expect(said.code).toBe(13);
     expect(said.json().error).toMatchObject({
       code: 'verification-failed',
-      hint: expect.stringContaining(`in place of --latest or this id: ${older!.id} `) as string,
+      hint: expect.stringContaining(`instead of --latest or this ID: ${older!.id} `) as string,
     });
-    // A plan would stop the cluster for nothing.
+    // Following a plan for this backup would stop the cluster for nothing.
     expect((await warden('restore', '--latest', '--plan', '--from', bad, '--data-dir', join(place, 'data'))).code).toBe(13);
     expect(readdirSync(place)).toEqual(['copied']);
     const both = await warden('restore', '--latest', '--from', bad, '--from', store, '--data-dir', join(place, 'data'), '--json');
     expect(both).toMatchObject({ code: 0 });
     expect(both.json().source).toMatchObject({ name: newer!.id });
-    // The second run still means the newest backup, although another one is now the newest verified one.
+    // In the second run, `latest` is still the newest backup, although a different one is now the newest verified backup.
     for (const run of ['first', 'second']) expect([run, (await warden('verify', 'latest', '--from', bad)).code]).toEqual([run, 13]);
   });
 });
 
-describe('what it refuses', () => {
-  test('fault 72: a directory that is not empty, the wrong member, peer URLs that contradict each other', async () => {
+describe('restore refuses', () => {
+  test('a non-empty directory, the wrong member, and conflicting peer URLs', async () => {
     const data = join(place, 'data');
     mkdirSync(join(data, 'member'), { recursive: true });
     writeFileSync(join(data, 'member', 'mine'), 'x');
@@ -350,7 +356,7 @@ describe('what it refuses', () => {
     expect((await restore('latest', ...pair)).json().error.hint).toContain('one of m1, m2');
     expect((await restore('latest', '--member', 'm7', ...pair)).json().error).toMatchObject({
       code: 'usage',
-      hint: expect.stringContaining('it has m1, m2') as string,
+      hint: expect.stringContaining('its members are m1, m2') as string,
     });
     expect((await restore('latest', '--name', 'm1', '--initial-advertise-peer-urls', sites[1]!.peer, ...pair)).code).toBe(2);
     expect(existsSync(join(place, 'other'))).toBe(false);
@@ -361,24 +367,24 @@ describe('what it refuses', () => {
     expect(readdirSync(join(kept!, 'member'))).toEqual(['mine']);
   });
 
-  test('fault 72: a cluster that runs on these peer URLs, and its directory', async () => {
+  test('the peer URLs and the data directory of a running cluster', async () => {
     const [member] = cluster.members;
     const initial = ['--initial-cluster', `m1=${member!.peer}`];
     const said = await restore('latest', ...initial, '--data-dir', join(place, 'data'), '--endpoints', member!.endpoint);
     expect(said).toMatchObject({ code: 14 });
-    expect(said.json().error.message).toContain('the member already runs');
+    expect(said.json().error.message).toContain('the member is already running');
     const own = await restore('latest', '--data-dir', member!.dataDir, '--replace');
     expect(own).toMatchObject({ code: 14 });
     expect(member!.running()).toBe(true);
     const plan = await restore('latest', ...initial, '--data-dir', join(place, 'data'), '--plan');
     expect(plan).toMatchObject({ code: 0 });
     expect(plan.json().refusals).toMatchObject([
-      { code: 'refused', message: expect.stringContaining('the member already runs') as string },
+      { code: 'refused', message: expect.stringContaining('the member is already running') as string },
     ]);
     expect(existsSync(join(place, 'data'))).toBe(false);
   });
 
-  test('a release that does not start on it', async () => {
+  test('an etcd version that cannot start on the data', async () => {
     for (const [version, code] of [
       ['3.4', 14],
       ['3.5', 14],
@@ -388,7 +394,7 @@ describe('what it refuses', () => {
     expect((await restore('latest', '--etcd-version', '3.7', '--data-dir', join(place, 'data'))).code).toBe(0);
   });
 
-  test('a backup with CORRUPT armed, unless it is accepted; the alarm is left out then', async () => {
+  test('a backup taken under a CORRUPT alarm, unless it is accepted, which drops the alarm', async () => {
     const suspicious = join(place, 'suspicious');
     await using corrupt = await startCluster({ minor: MINOR });
     await corrupt.fill({ keys: 5, valueBytes: 10 });
@@ -405,7 +411,7 @@ describe('what it refuses', () => {
     expect(accepted.json<{ droppedAlarms: number }>().droppedAlarms).toBe(1);
   });
 
-  test('fault 75: an encrypted backup without its key, or with another one', async () => {
+  test('an encrypted backup without its key, or with the wrong key', async () => {
     const sealed = join(place, 'sealed');
     const identity = await generateIdentity();
     writeFileSync(join(place, 'key'), identity);
@@ -421,7 +427,7 @@ describe('what it refuses', () => {
     expect((await warden('restore', '--latest', ...from, '--identity-file', join(place, 'key'))).code).toBe(0);
   });
 
-  test('flags that contradict each other', async () => {
+  test('conflicting flags', async () => {
     const [plain] = manifests();
     for (const words of [
       ['--mark-compacted'],
@@ -441,7 +447,7 @@ describe('what it refuses', () => {
   });
 });
 
-test('keys by prefix, raised revisions and an owner, as they were asked for', async () => {
+test('applies prefix filters, a revision bump and an owner', async () => {
   const said = await restore(
     'latest',
     '--only',
@@ -467,7 +473,7 @@ test('keys by prefix, raised revisions and an owner, as they were asked for', as
   expect(await run('stat', ['-c', '%u:%g', join(place, 'data')])).toBe('12345:54321\n');
 });
 
-test('a store that takes no record is a warning, with what to do about it', async () => {
+test('warns, with a remedy, if the restore cannot be recorded in a store', async () => {
   const own = await copyOfStore();
   mkdirSync(join(own, 'default', 'checks'), { recursive: true });
   writeFileSync(join(own, 'default', 'checks', 'generations'), 'in the way');
@@ -476,7 +482,7 @@ test('a store that takes no record is a warning, with what to do about it', asyn
   expect(said.json().warnings).toContainEqual(expect.stringContaining('etcd-warden accept-cluster'));
 });
 
-test('it asks before something is replaced, where somebody is there to answer', async () => {
+test('prompts before it replaces data in an interactive session', async () => {
   const data = join(place, 'data');
   mkdirSync(join(data, 'member'), { recursive: true });
   writeFileSync(join(data, 'member', 'mine'), 'x');
@@ -506,13 +512,13 @@ test('it asks before something is replaced, where somebody is there to answer', 
       },
     );
   expect(await call(false)).toBe(14);
-  expect(questions).toEqual([expect.stringContaining(`replace ${data} by `)]);
+  expect(questions).toEqual([expect.stringContaining(`replace ${data} with `)]);
   expect(readdirSync(join(data, 'member'))).toEqual(['mine']);
   expect(await call(true)).toBe(0);
 });
 
 test(
-  'the commands of a plan, pasted as they stand: a configuration file, an encrypted backup in S3, keys of Kubernetes',
+  'the commands of a plan work as pasted, with a configuration file, an encrypted backup in S3 and Kubernetes keys',
   onFreePorts(async (place) => {
     await using gateway = await startGateway();
     await gateway.createBucket('backups');
@@ -542,7 +548,7 @@ test(
 
     const call = async (command: string): Promise<Said> => {
       const output = recordedOutput();
-      // As a shell takes it apart.
+      // A real shell splits the command into arguments.
       const [program = '', ...words] = (await run('sh', ['-c', `printf '%s\\n' ${command}`])).trimEnd().split('\n');
       expect(program).toBe('etcd-warden');
       const code = await runCli([...words, '--json'], { env: { PATH: process.env['PATH'] }, output });
@@ -553,7 +559,7 @@ test(
     expect(planned).toMatchObject({ code: 0 });
     const { steps, token, members } = planned.json<RestorePlan>();
     expect(members.map(({ here }) => here)).toEqual([true, true]);
-    // Both are on this machine: one command, and the backup is read once.
+    // Both members are on this host, so there is one command and the backup is read once.
     const [restoring] = steps.filter(({ name }) => name === 'restore');
     expect(restoring!.commands).toHaveLength(1);
     const restored = await call(restoring!.commands[0]!);
@@ -570,7 +576,7 @@ test(
 
     await using running = await startRestored({ minor: MINOR, sites, token });
     expect(await running.etcdctl(['get', '/registry/pods/default/a', '--print-value-only'])).toBe('y\n');
-    // Client URLs are assumed in the plan; these members listen elsewhere.
+    // The plan assumes the client URLs, but these members listen elsewhere.
     const assumed = members.flatMap(({ clientUrls }) => clientUrls).join(',');
     const checking = steps.find(({ name }) => name === 'check')!.commands[0]!;
     expect(checking).toContain(assumed);
@@ -579,7 +585,7 @@ test(
   }),
 );
 
-/** A snapshot that takes a moment to read, without an etcd that has to be filled first. */
+/** Writes a snapshot that takes a while to read, without having to fill an etcd first. */
 function heavySnapshot(path: string): void {
   const value = Buffer.alloc(2 ** 20, 'x');
   const key = Array.from({ length: 100 }, (_, index) => {
@@ -591,13 +597,13 @@ function heavySnapshot(path: string): void {
   writeFileSync(path, Buffer.concat([bytes, createHash('sha256').update(bytes).digest()]));
 }
 
-test('Ctrl-C in the middle leaves nothing behind', async () => {
+test('Ctrl-C during a restore leaves nothing behind', async () => {
   const file = join(place, 'heavy.db');
   heavySnapshot(file);
   const targets = join(place, 'targets');
   mkdirSync(targets);
   const quiet = ['--endpoints', 'http://127.0.0.1:1', '--state-dir', join(folder, 'state'), '--builder', 'native'];
-  // The process sends the signal itself: from outside it could come too late.
+  // The process signals itself, because a signal from outside could arrive too late.
   const preload = join(place, 'preload.mjs');
   writeFileSync(
     preload,

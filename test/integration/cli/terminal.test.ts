@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** The executable where users meet it: pipes that close, terminals of all widths, programs that read its JSON. */
+/** Tests the executable with closed pipes, terminals of various widths, and scripts that read its JSON. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -23,10 +23,10 @@ afterAll(() => removeFolder(folder));
 
 const quote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;
 
-/** Prints the exit code of the first command of a pipe. */
+/** Prints the exit code of the first command in a pipeline. */
 const STATUS = '; echo "${PIPESTATUS[0]}"';
 
-/** A line of a shell, with `warden` for the executable. */
+/** Runs a shell command line in which `warden` is the executable. */
 async function shell(
   line: string,
   env: Readonly<Record<string, string>> = {},
@@ -44,7 +44,7 @@ async function shell(
   return { code, stdout, stderr };
 }
 
-/** What a terminal of so many columns receives: util-linux's `script` makes one. */
+/** Returns what a terminal of the given width receives. `script` from util-linux provides the terminal. */
 async function inTerminal(columns: number, words: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<string> {
   const command = `stty cols ${columns} rows 24; ${[process.execPath, WARDEN, ...words].map(quote).join(' ')}`;
   const { stdout } = await shell(`script -qec ${quote(command)} /dev/null`, { TERM: 'xterm', ...env });
@@ -52,21 +52,21 @@ async function inTerminal(columns: number, words: readonly string[], env: Readon
 }
 
 describe('a closed pipe', () => {
-  test('fault 77: `list | head -1` prints one line and ends quietly, as SIGPIPE would end it', async () => {
+  test('`config docs | head -1` prints one line and exits quietly, as on SIGPIPE', async () => {
     const { stdout, stderr } = await shell(`warden config docs | head -1 ${STATUS}`);
     expect(stderr).toBe('');
     const [first, code] = stdout.trim().split('\n');
     expect(first).toMatch(/^# /);
-    // 0 when all of it fitted into the pipe before head went away.
+    // The exit code is 0 if all output fit into the pipe before head exited.
     expect(['0', '141']).toContain(code);
   });
 
-  test('fault 77: a reader that has gone before the first byte', async () => {
+  test('gives exit code 141 if the reader exits before the first byte', async () => {
     const { stdout, stderr } = await shell(`warden list --from ${quote(store)} | exec true ${STATUS}`);
     expect({ stdout, stderr }).toEqual({ stdout: '141\n', stderr: '' });
   });
 
-  test('fault 77: a verb that changes something does its work to the end, and its exit code tells', async () => {
+  test('does not interrupt a command that changes something, and the exit code reports its result', async () => {
     const held = join(folder, 'held');
     seedFolder(held, (stores) => void seedBackup(stores, { time: '2026-11-01T10:00:00.000Z' }));
     const { stdout, stderr } = await shell(`warden hold latest --from ${quote(held)} | exec true ${STATUS}`);
@@ -74,37 +74,37 @@ describe('a closed pipe', () => {
     expect((await runWarden(['list', '--from', held])).stdout).toContain('held');
   });
 
-  test('fault 77: of stderr, while stdout is still read, withholds nothing', async () => {
+  test('on stderr does not affect stdout', async () => {
     const { stdout, code } = await shell(`warden list --from ${quote(store)} 2> >(exec true)`, { ETCD_WARDEN_TOO: 'x' });
     expect(code).toBe(0);
     expect(stdout).toMatch(/^ID /);
   });
 
-  test('a full disk below a redirection is a sentence, not a stack trace', async () => {
+  test('a full disk behind a redirection gives an error message, not a stack trace', async () => {
     const { code, stderr } = await shell(`warden list --from ${quote(store)} > /dev/full`);
     expect(stderr).toMatch(/^error: standard output: .*ENOSPC.*\n$/);
     expect(code).toBe(1);
   });
 
-  test('closed from the start (`>&-`) is no crash', async () => {
+  test('stdout that is closed from the start (`>&-`) causes no crash', async () => {
     const { code, stderr } = await shell(`warden list --from ${quote(store)} >&-`);
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
   });
 });
 
-/** On a busy machine, the live line may appear, which is erased with other codes. */
+/** On a busy host, the progress line may appear. It is erased with other escape codes. */
 // oxlint-disable-next-line no-control-regex -- these codes begin with ESC
 const COLOUR = /\u001b\[[\d;]*m/;
 
 describe('a terminal', () => {
-  test('fault 77: no table is wider than 40 columns, and nothing is cut off', async () => {
+  test('of 40 columns gets no wider table, and nothing is truncated', async () => {
     for (const words of [
       ['list', '--from', store],
       ['prune', '--dry-run', '--keep-last', '2', '--from', store],
       ['verify', '--all', '--level', 'stored', '--from', store],
     ]) {
       const text = await inTerminal(40, words);
-      // Each state of the live line is a line of its own here; none may wrap, or it could not be overwritten.
+      // Each state of the progress line counts as its own line here. A state that wraps could not be overwritten.
       expect(
         text
           .replaceAll('\r\u001b[K', '\n')
@@ -115,24 +115,24 @@ describe('a terminal', () => {
     }
   });
 
-  test('a usual one gets a table, with what was left out named', async () => {
+  test('of normal width gets a table, with a list of the hidden columns', async () => {
     const text = await inTerminal(80, ['list', '--from', store]);
-    // On a busy machine, the live line comes first, and is erased.
+    // On a busy host, the progress line comes first and is then erased.
     expect(text.split('\r\u001b[K').at(-1)).toMatch(/^ID +AGE/);
-    expect(text).toContain('(no room for: ');
+    expect(text).toContain('(hidden columns: ');
   });
 
-  test('fault 77: errors are red there, except with NO_COLOR, and never in a file', async () => {
+  test('shows errors in red, except with NO_COLOR; redirected output is never colored', async () => {
     const words = ['list', '--from', join(folder, 'nothing-here')];
     expect(await inTerminal(80, words)).toContain('\u001b[31merror:');
     expect(await inTerminal(80, words, { NO_COLOR: '1' })).not.toMatch(COLOUR);
     expect((await runWarden(words)).stderr).not.toContain('\u001b');
   });
 
-  test('fault 77: elsewhere nothing is wrapped, cut or coloured', async () => {
+  test('is required for any wrapping, truncation or color', async () => {
     const { stdout } = await runWarden(['list', '--from', store]);
     expect(stdout).not.toContain('\u001b');
-    expect(stdout).not.toContain('no room for');
+    expect(stdout).not.toContain('hidden columns');
     expect(stdout).toMatch(/^ID .*RETENTION +LABEL\n/);
   });
 });
@@ -149,8 +149,8 @@ describe('--json', () => {
     return path;
   };
 
-  test('fault 77: one document on stdout, and nothing else, whatever fails', async () => {
-    // Those of the command line alone are in src/cli/run.test.ts; these go through a whole process.
+  test('prints exactly one document on stdout, whatever fails', async () => {
+    // Pure command-line errors are tested in src/cli/run.test.ts. These cases run a whole process.
     const failures: [words: string[], code: number, error: string][] = [
       [['bogus'], 2, 'usage'],
       [['config', 'check', '--config', broken()], 2, 'config-invalid'],
@@ -166,7 +166,7 @@ describe('--json', () => {
     }
   });
 
-  test('an environment that holds secrets shows none of them', async () => {
+  test('never shows secrets from the environment', async () => {
     const env = { ETCDCTL_USER: 'root:hunter2', ETCDCTL_ENDPOINTS: 'http://user:hunter2@127.0.0.1:1' };
     for (const words of [
       ['status', '--to', store],
@@ -181,7 +181,7 @@ describe('--json', () => {
 });
 
 describe('Ctrl-C', () => {
-  /** An etcd that accepts the connection and says nothing: the command waits. */
+  /** Signals a command that is waiting for an etcd that accepts the connection but never responds. */
   async function waiting(signals: readonly NodeJS.Signals[]): Promise<{ code: number | null; stderr: string; tookMs: number }> {
     const { createServer } = await import('node:net');
     const silent = createServer().listen(0, '127.0.0.1');
@@ -198,20 +198,20 @@ describe('Ctrl-C', () => {
     return { code, stderr, tookMs: performance.now() - began };
   }
 
-  test('fault 77: once stops cleanly with exit code 130 and says so', async () => {
+  test('once stops cleanly with exit code 130 and a message', async () => {
     const { code, stderr, tookMs } = await waiting(['SIGINT']);
     expect(code).toBe(130);
-    expect(stderr).toMatch(/^SIGINT: stopping; press Ctrl-C again to stop at once\nerror: stopped by SIGINT\nhint: /);
+    expect(stderr).toMatch(/^SIGINT: stopping; press Ctrl-C again to exit immediately\nerror: stopped by SIGINT\nhint: /);
     expect(tookMs).toBeLessThan(30_000);
   });
 
-  test('fault 77: twice stops at once', async () => {
+  test('twice exits immediately', async () => {
     const { code, tookMs } = await waiting(['SIGINT', 'SIGINT']);
     expect(code).toBe(130);
     expect(tookMs).toBeLessThan(30_000);
   });
 
-  test('SIGTERM is the same', async () => {
+  test('SIGTERM has the same effect', async () => {
     expect((await waiting(['SIGTERM'])).code).toBe(130);
   });
 });

@@ -1,5 +1,5 @@
 // @programs etcd-3.7
-/** Without a configuration file, all clusters are called `default`. One copy to the wrong folder mixes two of them. */
+/** Without a configuration file, every cluster is named `default`, so one copy to the wrong directory mixes two clusters. */
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/run.ts';
@@ -24,7 +24,7 @@ const backup = async (to: string, endpoint: string, ...more: string[]): Promise<
   return (JSON.parse(stdout) as { id: string }).id;
 };
 
-test('a backup that was copied beside those of another cluster is named, and the right cluster goes on', async () => {
+test('a backup copied next to those of a different cluster is reported, and backups of the right cluster continue', async () => {
   await using clusters = await (async () => {
     const [a, b] = await Promise.all([startCluster({ minor: '3.7', members: 1 }), startCluster({ minor: '3.7', members: 1 })]);
     return { a, b, [Symbol.asyncDispose]: async () => void (await Promise.all([a.stop(), b.stop()])) };
@@ -32,18 +32,18 @@ test('a backup that was copied beside those of another cluster is named, and the
   const [a, b] = [clusters.a.endpoints[0]!, clusters.b.endpoints[0]!];
   const first = await backup(ours, a);
   const foreign = await backup(theirs, b);
-  // `latest` is that of --from, although --to has a newer one.
+  // `latest` refers to --from, although --to has a newer backup.
   const second = await backup(ours, a);
   const copied = await warden('copy', 'latest', '--from', theirs, '--to', ours);
   expect(copied).toMatchObject({ code: 0, stdout: expect.stringMatching(new RegExp(`${foreign}.*copied`)) });
-  expect(copied.stderr).toContain('backups of another cluster with the same name');
+  expect(copied.stderr).toContain('backups of a different cluster with the same name');
 
   const third = await backup(theirs, b);
   await warden('copy', third, '--from', theirs, '--to', ours);
   const [site] = await newSites(1, join(folder, 'sites'));
   const target = ['--data-dir', site!.dataDir, '--initial-cluster', initialClusterOf([site!])];
   const plan = await warden('restore', '--latest', '--plan', '--from', ours, ...target);
-  expect(`${plan.stdout}${plan.stderr}`).toMatch(new RegExp(`${third} MAY BE OF ANOTHER CLUSTER[^]*${second}`));
+  expect(`${plan.stdout}${plan.stderr}`).toMatch(new RegExp(`${third} MAY BE FROM A DIFFERENT CLUSTER[^]*${second}`));
 
   const accepted = await warden('accept-cluster', '--from', ours, '--endpoints', a);
   expect(accepted).toMatchObject({ code: 0, stdout: expect.stringMatching(/^the running cluster \w+ is accepted/) });

@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** Hostile and mistaken input, met where users meet it: through the verbs. */
+/** Tests malicious and malformed input through the commands, as users encounter it. */
 import { createHash } from 'node:crypto';
 import { closeSync, ftruncateSync, openSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -28,14 +28,14 @@ interface Called {
   readonly stderr: string;
 }
 
-/** A command line, in this process. */
+/** Runs a command line in this process. */
 async function warden(...words: readonly string[]): Promise<Called> {
   const output = recordedOutput();
   const code = await runCli(words, { env: {}, output });
   return { code, stdout: output.printed.join('\n'), stderr: output.said.join('\n') };
 }
 
-/** Two X25519 identities and their recipients, made for these tests alone. */
+/** Two X25519 identities and their recipients, generated only for these tests. */
 const OURS = { identity: '', recipient: '' };
 const STRANGER = { identity: '', recipient: '' };
 
@@ -47,7 +47,7 @@ let sealed: Product;
 let first: BackupResult;
 let second: BackupResult;
 let secret: BackupResult;
-/** What a store held before a test spoilt it. */
+/** The store contents before a test corrupted them. */
 let kept: Map<string, Buffer>;
 
 const LARGE = Buffer.alloc(1.5 * 1024 * 1024 - 64, 'L');
@@ -62,7 +62,7 @@ beforeAll(async () => {
   }
   folder = temporaryFolder('inspect-faults');
   cluster = await startCluster({ minor: '3.6' });
-  // etcd writes the version of its schema some seconds after the start. Until then, its status names 3.5.
+  // etcd writes its storage version a few seconds after it starts. Until then, its status reports 3.5.
   const client = new MemberClient(cluster.access(), cluster.endpoints[0]!);
   await until(async () => (await client.status()).storageVersion?.startsWith('3.6') === true, 'no storage version');
   client.close();
@@ -75,7 +75,7 @@ beforeAll(async () => {
   const identityFile = join(folder, 'identity');
   writeFileSync(identityFile, `${OURS.identity}\n`, { mode: 0o600 });
   writeFileSync(join(folder, 'stranger'), `${STRANGER.identity}\n`, { mode: 0o600 });
-  // Noise, so that the sealed objects have several chunks.
+  // Random data gives the encrypted objects several chunks.
   const random = seeded(3);
   for (let at = 0; at < 4; at++) await put(`/noise/${at}`, random.fill(Buffer.alloc(100_000)));
   plain = product({ folder: join(folder, 'plain'), cluster, clusterOptions: { coordinate: false } });
@@ -120,7 +120,7 @@ function manifestOf({ disk }: Product, { id, revision }: Pick<BackupResult, 'id'
   return join(disk, 'main', `${id}.r${revision}.json`);
 }
 
-/** The plain bytes of a backup, with the trailer. */
+/** Returns the uncompressed bytes of a backup, including the trailer. */
 function snapshotBytes(): Buffer {
   return zstdDecompressSync(readFileSync(dataOf(plain, first)));
 }
@@ -129,15 +129,15 @@ function on({ configPath }: Product): string[] {
   return ['--config', configPath];
 }
 
-/** Ends with the code; standard output holds nothing that looks like an answer. */
+/** Expects the given exit code and message, and nothing on stdout that looks like a result. */
 function expectRefused({ code, stdout, stderr }: Called, wanted: number | readonly number[], words: RegExp): void {
   expect([wanted].flat(), `${stdout}\n${stderr}`).toContain(code);
   expect(`${stdout}\n${stderr}`).toMatch(words);
   expect(stdout).not.toContain('value 2');
 }
 
-describe('the cluster as it was', () => {
-  test('fault 17: empty values, 1.5 MiB and keys that are no UTF-8 through verify at proved, keys, get and export', async () => {
+describe('unusual cluster contents', () => {
+  test('empty values, 1.5 MiB values and non-UTF-8 keys work with verify --level proved, keys, get and export', async () => {
     const verified = await warden('verify', first.id, '--level', 'proved', '--json', ...on(plain));
     expect(verified.code, verified.stdout + verified.stderr).toBe(0);
     expect(JSON.parse(verified.stdout)).toMatchObject({ results: [{ level: 'proved', outcome: 'ok', keyCount: 27 }] });
@@ -170,7 +170,7 @@ describe('the cluster as it was', () => {
     });
   });
 
-  test('fault 17: an empty cluster is proved, has no keys, and its export is sound', async () => {
+  test('a backup of an empty cluster is proved, has no keys, and exports intact', async () => {
     await using nothing = await startCluster({ minor: '3.6' });
     const empty = product({ folder: join(folder, 'empty'), cluster: nothing });
     const { id } = await empty.backup();
@@ -185,16 +185,16 @@ describe('the cluster as it was', () => {
   });
 });
 
-describe('objects that are not what their names say', () => {
-  test('a manifest of another backup under the name of this one is not believed, by verify as by get', async () => {
+describe('objects that do not match their names', () => {
+  test('verify and get reject a manifest that is stored under the name of a different backup', async () => {
     writeFileSync(manifestOf(plain, first), readFileSync(manifestOf(plain, second)));
     expectRefused(await warden('verify', first.id, ...on(plain)), [10, 13], /./);
     expectRefused(await warden('get', first.id, '/app/1', ...on(plain)), [10, 13], /./);
-    // And the other one is what it was.
+    // The other backup is unaffected.
     expect((await warden('verify', second.id, ...on(plain))).code).toBe(0);
   });
 
-  test('fault 36: data of another backup is no answer, of the same length or not, with the index or without', async () => {
+  test('data from a different backup is never returned, whatever its length, with or without the index', async () => {
     const index = indexOf(plain, first);
     writeFileSync(dataOf(plain, first), readFileSync(dataOf(plain, second)));
     expectRefused(await warden('verify', first.id, ...on(plain)), 13, /stored bytes of/);
@@ -206,7 +206,7 @@ describe('objects that are not what their names say', () => {
     }
   });
 
-  test('an index of another backup, and one that is cut short, cost time but never the answer', async () => {
+  test('an index from a different backup, or a truncated one, slows get down but never changes the result', async () => {
     const [index, other] = [indexOf(plain, first), indexOf(plain, second)];
     expect(index).toBeDefined();
     const whole = readFileSync(index!);
@@ -227,10 +227,10 @@ describe('objects that are not what their names say', () => {
     expect((await warden('get', first.id, '/app/1', ...on(plain))).stderr).not.toContain('index');
   });
 
-  test('a seek table that lies is found by verify, and no lie comes out of get', async () => {
+  test('verify detects an incorrect seek table, and get returns no wrong data', async () => {
     const path = dataOf(plain, first);
     const bytes = readFileSync(path);
-    // The first and the last entry of the table change places. Each has eight bytes, and only the last frame is not full.
+    // Swap the first and last entries of the table. Each has eight bytes, and only the last frame is not full.
     const last = bytes.length - 9 - 8;
     const table = last + 8 - bytes.readUInt32LE(bytes.length - 9) * 8;
     const lying = Buffer.from(bytes);
@@ -239,7 +239,7 @@ describe('objects that are not what their names say', () => {
     writeFileSync(path, lying);
     expectRefused(await warden('verify', first.id, ...on(plain)), 13, /./);
     expectRefused(await warden('get', first.id, '/app/1', ...on(plain)), [1, 13], /./);
-    // The stored length of one frame is right, its plain length is not.
+    // The stored length of one frame is correct, but its plain length is not.
     const longer = Buffer.from(bytes);
     longer.writeUInt32LE(longer.readUInt32LE(table + 4) - 512, table + 4);
     writeFileSync(path, longer);
@@ -247,37 +247,34 @@ describe('objects that are not what their names say', () => {
   });
 });
 
-describe('files that are no snapshot', () => {
+describe('files that are not snapshots', () => {
   const cases: readonly (readonly [string, () => Buffer | string, RegExp])[] = [
     ['an empty file', () => '', /empty/],
-    ['noise', () => seeded(5).fill(Buffer.alloc(300_000)), /not a (snapshot|bbolt database)|no valid meta/],
+    ['noise', () => seeded(5).fill(Buffer.alloc(300_000)), /not an etcd (3 )?snapshot|not a bbolt database|no valid bbolt meta/],
     ['a frame that claims 8 GiB', () => frameOf(8 * 2 ** 30), /128 MiB|8(\.0)? GiB|8589934592/],
-    ['a data folder of etcd 2', () => `\x08\x12\x10\x34{"Root":{"Path":"/","CreatedIndex":0}}`, /etcd 2/],
+    ['an etcd 2 snapshot', () => `\x08\x12\x10\x34{"Root":{"Path":"/","CreatedIndex":0}}`, /etcd 2/],
     ['a JSON export', () => '{"header":{},"kvs":[]}', /JSON/],
     ['a gzip file', () => Buffer.from([0x1f, 0x8b, 8, 0, 0, 0, 0, 0]), /gzip/],
   ];
 
-  test.each(cases)(
-    '%s is called what it is by verify, keys, get and export, and import takes nothing of it',
-    async (_what, content, words) => {
-      const path = join(folder, 'strange');
-      writeFileSync(path, content());
-      const before = process.memoryUsage().rss;
-      for (const verb of [
-        ['verify', path],
-        ['keys', path],
-        ['get', path, '/app/1'],
-        ['export', path, '-'],
-      ])
-        expectRefused(await warden(...verb), 13, words);
-      const stored = files(plain.disk).length;
-      expectRefused(await warden('import', path, ...on(plain)), [1, 3, 13], words);
-      expect(files(plain.disk).length).toBe(stored);
-      expect(process.memoryUsage().rss - before).toBeLessThan(200 * 2 ** 20);
-    },
-  );
+  test.each(cases)('%s is identified by verify, keys, get and export, and import stores nothing from it', async (_what, content, words) => {
+    const path = join(folder, 'strange');
+    writeFileSync(path, content());
+    const before = process.memoryUsage().rss;
+    for (const verb of [
+      ['verify', path],
+      ['keys', path],
+      ['get', path, '/app/1'],
+      ['export', path, '-'],
+    ])
+      expectRefused(await warden(...verb), 13, words);
+    const stored = files(plain.disk).length;
+    expectRefused(await warden('import', path, ...on(plain)), [1, 3, 13], words);
+    expect(files(plain.disk).length).toBe(stored);
+    expect(process.memoryUsage().rss - before).toBeLessThan(200 * 2 ** 20);
+  });
 
-  test('a snapshot that was cut, or has something added, is refused with both lengths', async () => {
+  test('a truncated or extended snapshot is refused', async () => {
     const bytes = snapshotBytes();
     const path = join(folder, 'cut.db');
     for (const [what, length] of [
@@ -293,7 +290,7 @@ describe('files that are no snapshot', () => {
     }
   });
 
-  test('a flipped bit anywhere in a file with its trailer is found; without it the file is called sound only with the remark that values were not looked at', async () => {
+  test('a flipped bit is detected anywhere in a file with a trailer; without one, the file only passes with a note that values were not checked', async () => {
     const bytes = snapshotBytes();
     const path = join(folder, 'flipped.db');
     const random = seeded(11);
@@ -314,9 +311,9 @@ describe('files that are no snapshot', () => {
     }
   });
 
-  test('a file of a newer schema: keys can be read, and neither verify nor import calls it sound', async () => {
+  test('the keys of a file with a newer schema can be read, but neither verify nor import accepts it', async () => {
     const bytes = snapshotBytes();
-    // Free pages hold older copies of the same leaf.
+    // Free pages contain older copies of the same leaf.
     for (let at = bytes.indexOf(VERSION_36); at >= 0; at = bytes.indexOf(VERSION_36, at + 1)) bytes.write('storageVersion4.0.0', at);
     const database = bytes.subarray(0, bytes.length - 32);
     const path = join(folder, 'newer.db');
@@ -325,14 +322,14 @@ describe('files that are no snapshot', () => {
     expect(got.code, got.stderr).toBe(0);
     expect(got.stdout).toContain('value 21');
     for (const called of [got, await warden('keys', path)])
-      expect(called.stderr).toMatch(/^note: .*newer\.db may hold more than is shown: it was written by etcd 4\.0/m);
-    expectRefused(await warden('verify', path), 14, /written by etcd 4\.0, and this version knows/);
+      expect(called.stderr).toMatch(/^note: .*newer\.db may contain more than is shown: it was written by etcd 4\.0/m);
+    expectRefused(await warden('verify', path), 14, /written by etcd 4\.0, and this version supports/);
     expectRefused(await warden('import', path, ...on(plain)), [1, 3, 14], /written by etcd 4\.0/);
   });
 });
 
-describe('a member whose database is damaged inside', () => {
-  test('fault 9: a snapshot with the right SHA-256 and a damaged page is kept, called suspect with page and reason, and counts for nothing', async () => {
+describe('a member whose database is internally damaged', () => {
+  test('a snapshot with a correct SHA-256 and a damaged page is kept, marked suspect with page and reason, and does not count as a backup', async () => {
     await using member = await startFakeMember({ memberId: 1n, name: 'm1', snapshot: { database: await damagedInside() } });
     const subject = product({
       folder: join(folder, 'damaged'),
@@ -349,9 +346,9 @@ describe('a member whose database is damaged inside', () => {
       results: [{ outcome: 'failed', reason: expect.stringMatching(/page \d+/) as string }],
     });
     expect((await warden('show', id, ...on(subject))).stdout).toMatch(/suspect/);
-    // Nothing is protected by it.
+    // The backup protects nothing.
     expect((await warden('list', ...on(subject))).stdout).toMatch(/damaged, suspect.*FAILED/);
-    // What can still be read is read, or told to be damaged.
+    // Data is either still readable or reported as damaged.
     for (const words of [
       ['get', id, '/app/1'],
       ['keys', id],
@@ -362,7 +359,7 @@ describe('a member whose database is damaged inside', () => {
   });
 });
 
-/** A real database in which a page is damaged that the head of its history does not need. */
+/** Returns a real database with a damaged page that is not needed to read the head of its history. */
 async function damagedInside(): Promise<Buffer> {
   const bytes = snapshotBytes();
   const database = bytes.subarray(0, bytes.length - 32);
@@ -396,7 +393,7 @@ describe('encrypted backups', () => {
     ['export', id, '-'],
   ];
 
-  test('fault 75: without an identity, and with one of somebody else, every verb ends with 12 and says so', async () => {
+  test('without an identity, or with the wrong one, every command exits with code 12 and reports why', async () => {
     const elsewhere = ['--from', sealed.disk];
     for (const words of VERBS(secret.id)) {
       expectRefused(await warden(...words, ...elsewhere), 12, /identity|identities/);
@@ -407,7 +404,7 @@ describe('encrypted backups', () => {
     expect((await warden('verify', secret.id, '--level', 'stored', ...elsewhere)).code).toBe(0);
   });
 
-  test('fault 75: a truncated tag, swapped chunks and a chunk from another file are found by verify and never answer', async () => {
+  test('verify detects a truncated tag, swapped chunks and a chunk from a different file, and no command returns their data', async () => {
     const path = dataOf(sealed, secret);
     const whole = readFileSync(path);
     const other = readFileSync(dataOf(sealed, await sealed.backup()));
@@ -426,7 +423,7 @@ describe('encrypted backups', () => {
       writeFileSync(path, bytes);
       for (const words of VERBS(secret.id)) {
         const called = await warden(...words, ...on(sealed));
-        // With an intact index `keys` asks nothing of the data.
+        // With an intact index, `keys` does not read the data object.
         if (called.code === 0 && words[0] === 'keys') continue;
         expectRefused(called, [1, 10, 13], /./);
         expect(called.code, `${what} ${words[0]}`).not.toBe(0);
@@ -435,19 +432,19 @@ describe('encrypted backups', () => {
   });
 });
 
-/** Behind the header of an age file, its MAC and the nonce of 16 bytes. */
+/** Returns the offset after the header of an age file, its MAC and the 16-byte nonce. */
 function startOfChunks(file: Buffer): number {
   const mac = file.indexOf('\n---', 0, 'latin1');
   return file.indexOf('\n', mac + 1) + 1 + 16;
 }
 
-describe('a store that changes under its reader', () => {
-  test('what was read before and after never passes as one', async () => {
+describe('a store that changes during a read', () => {
+  test('data read before and after the change is never accepted as one backup', async () => {
     const path = dataOf(plain, first);
     const other = join(folder, 'other');
     writeFileSync(other, readFileSync(dataOf(plain, second)));
     const output = recordedOutput();
-    // Replaced as a sync does it: by renaming another file over it, while the pass is under way or just behind it.
+    // Replace the file as a sync tool does, by renaming another file over it during or just after the read.
     const words = ['verify', first.id, '--json', ...on(plain)];
     const running = runCli(words, { env: {}, output });
     await new Promise((resolve) => setImmediate(resolve));
@@ -455,7 +452,7 @@ describe('a store that changes under its reader', () => {
     const code = await running;
     const said = output.printed.join('\n') + output.said.join('\n');
     if (code === 0) {
-      // The whole pass was served by the file that was there at its start.
+      // The entire read came from the original file.
       expect(said).toContain('"proved"');
     } else {
       expect([1, 13]).toContain(code);
@@ -464,14 +461,14 @@ describe('a store that changes under its reader', () => {
   });
 });
 
-/** A zstd frame of one block whose header declares a content of so many bytes (RFC 8878, 3.1.1.1). */
+/** Builds a zstd frame with one block, whose header declares the given content size (RFC 8878, 3.1.1.1). */
 function frameOf(contentBytes: number): Buffer {
   const small = zstdCompressSync(Buffer.from('x'), { params: { [constants.ZSTD_c_checksumFlag]: 0 } });
   expect(zstdDecompressSync(small).toString()).toBe('x');
   const header = Buffer.alloc(13);
   header.writeUInt32LE(0xfd2fb528, 0);
-  header.writeUInt8(0xe0, 4); // eight bytes of content size, a single segment
+  header.writeUInt8(0xe0, 4); // Eight bytes of content size, and a single segment.
   header.writeBigUInt64LE(BigInt(contentBytes), 5);
-  const block = Buffer.from([0x0b, 0x00, 0x00, 0x78]); // the last one: a run of one byte
+  const block = Buffer.from([0x0b, 0x00, 0x00, 0x78]); // The last block is a run of one byte.
   return Buffer.concat([header, block]);
 }

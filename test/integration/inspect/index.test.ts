@@ -43,7 +43,7 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-/** Histories of every kind: transactions, deletes and new creations, leases, values of 0 bytes and of 1.5 MB, keys that are not UTF-8. */
+/** Writes every kind of history: transactions, deleted and recreated keys, leases, values of 0 bytes and 1.5 MB, and non-UTF-8 keys. */
 async function fillMixed(cluster: Cluster): Promise<void> {
   await cluster.fill({ keys: 1500, valueBytes: 700, seed: 7, compressible: true });
   await cluster.etcdctl(['put', 'empty', '']);
@@ -76,7 +76,7 @@ function storesOf(subject: Product): Promise<Store[]> {
   return openStores(subject.config, Object.keys(subject.config.stores), silentLogger);
 }
 
-/** Every record of the file in the order of its revisions, read straight from the tree, against what the index says. */
+/** Reads every record directly from the B+tree in revision order, and compares it with the index. */
 async function compareWithTree({ snapshot, directory }: Opened): Promise<{ keys: number; revisions: number }> {
   const fromIndex = new Map<string, string>();
   let keys = 0;
@@ -117,7 +117,7 @@ describe.each(minorsUnderTest())('the key index of a backup of etcd %s', (minor)
   });
   afterAll(() => cluster?.stop());
 
-  test('says of every record what the file does, on disk and in S3, and so does that of an encrypted one', async () => {
+  test('matches every record in the file, on disk and in S3, with and without encryption', async () => {
     for (const encrypted of [false, true]) {
       const subject = product({
         folder: join(folder, `${minor}-${encrypted ? 'age' : 'plain'}`),
@@ -159,7 +159,7 @@ describe('the key index', () => {
     });
   }
 
-  test('one key out of S3 costs few requests and few bytes', async () => {
+  test('reads one key from S3 with few requests and few bytes', async () => {
     const subject = subjectIn('requests');
     const { id } = await subject.backup();
     const before = proxy.requests.length;
@@ -171,7 +171,7 @@ describe('the key index', () => {
     }
     expect((await newestValue(found, key))?.length).toBe(900);
     const asked = proxy.requests.slice(before).filter(({ path }) => path.includes(id) && !path.includes('.json'));
-    // Data: size, beginning, seek table, the frame. Index: the same, footer and list, the block.
+    // The data object needs its size, start, seek table and one frame. The index needs the same, plus its footer, list and one block.
     expect(asked.length).toBeLessThanOrEqual(10);
     const bytes = asked.reduce((sum, { headers }) => {
       const [, from, to] = /bytes=(\d+)-(\d+)/.exec(headers.range ?? '') ?? [];
@@ -185,7 +185,7 @@ describe('the key index', () => {
   test('can be read with zstd and age alone', async () => {
     const subject = subjectIn('by-hand', { encryption: { recipients: [recipient] } });
     const { id, warnings } = await subject.backup({ index: 'later' });
-    // Recipients only: now or never, whatever was asked for.
+    // With recipients but no identity, the index cannot be built later, so it is built now regardless of the request.
     expect(warnings.filter(({ code }) => code === 'no-index')).toEqual([]);
     const file = join(subject.disk, 'main', `${id}.index.zst.age`);
     const zst = join(folder, 'by-hand.zst');
@@ -195,7 +195,7 @@ describe('the key index', () => {
     expect(plain.toString('latin1', plain.length - 48, plain.length - 22)).toBe(id);
   });
 
-  test('is left out when it is not wanted, and made up for by its job when it is', async () => {
+  test('is omitted when disabled, and built by its job when deferred', async () => {
     const unwanted = subjectIn('unwanted', { index: { enabled: false } });
     const first = await unwanted.backup();
     expect(existsSync(join(unwanted.disk, 'main', `${first.id}.index.zst`))).toBe(false);
@@ -211,7 +211,7 @@ describe('the key index', () => {
     await compareWithTree(await opened(subject, id, 's3'));
   });
 
-  test('goes with its backup, and is swept when the backup is gone', async () => {
+  test('is removed with its backup', async () => {
     const subject = subjectIn('removed');
     const { id } = await subject.backup();
     const stores = await storesOf(subject);

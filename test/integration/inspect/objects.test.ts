@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** Objects of Kubernetes by the names of kubectl, in backups, files and the running cluster. */
+/** Finds Kubernetes objects by their kubectl names in backups, files and the running cluster. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -16,7 +16,7 @@ import { recordedOutput } from '../../support/recorded-output.ts';
 import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 import { encode } from '../../support/wire.ts';
 
-/** Values as an API server stores them, one of each kind. */
+/** One value of each kind, as an API server stores it. */
 const SAMPLES = join(import.meta.dirname, '../../../../shared/kubernetes-samples');
 const samples = existsSync(SAMPLES) ? readdirSync(SAMPLES).filter((name) => name.endsWith('.pb')) : [];
 
@@ -113,22 +113,22 @@ describe('one object as a manifest', () => {
     },
   );
 
-  test('a key with exactly this name comes first', async () => {
+  test('a key with exactly this name takes precedence', async () => {
     expect((await call('get', 'latest', 'deployment/web', '--raw')).out).toBe('a key with this very name');
     expect(await call('get', 'latest', 'deployment/web', '-n', 'shop', '--yaml')).toMatchObject({ code: 10, out: '' });
   });
 
-  test('a custom resource by its short name', async () =>
+  test('finds a custom resource by its short name', async () =>
     expect(parseAllDocuments((await call('get', 'latest', 'disc/summer', '-n', 'shop', '--yaml')).out)[0]!.toJS()).toEqual(DISCOUNT));
 
-  test('without -n it is in the namespace default, and the hint names the others', async () => {
+  test('without -n, the default namespace is used, and the hint lists the other namespaces', async () => {
     const { code, err } = await call('get', 'latest', 'cm/settings');
     expect(code).toBe(10);
-    expect(err).toContain('no configmap settings in the namespace default');
-    expect(err).toContain('it is in shop: add -n shop');
+    expect(err).toContain('no configmap settings in namespace default');
+    expect(err).toContain('it exists in shop: add -n shop');
   });
 
-  test('a Secret only with --show-secrets, and an encrypted value not at all', async () => {
+  test('prints a Secret only with --show-secrets, and never an encrypted value', async () => {
     const refused = await call('get', 'latest', 'secret/login', '-n', 'shop', '--yaml');
     expect(refused).toMatchObject({ code: 14, out: '' });
     expect(refused.err).toContain('--show-secrets');
@@ -139,7 +139,7 @@ describe('one object as a manifest', () => {
     expect(sealed.err).toContain('aescbc:v1:key1');
   });
 
-  test('names that are wrong, and data without Kubernetes, are named', async () => {
+  test('reports wrong names, and data without Kubernetes objects', async () => {
     expect((await call('get', 'latest', 'deploy/wbe', '-n', 'shop')).err).toContain('similar name: web');
     expect((await call('get', 'latest', 'deploymnet/web', '-n', 'shop')).err).toContain('similar name: deployment');
     expect((await call('get', 'latest', '-n', 'shop')).err).toContain('--yaml');
@@ -150,12 +150,12 @@ describe('one object as a manifest', () => {
     const output = recordedOutput();
     const words = ['get', 'live', 'deploy/web', '-n', 'shop', '--yaml', '--endpoints', other.endpoints[0]!];
     expect(await runCli(words, { env: {}, output })).toBe(10);
-    expect(output.said.join('\n')).toContain('no objects of Kubernetes');
+    expect(output.said.join('\n')).toContain('no Kubernetes objects');
   });
 });
 
 describe('several objects', () => {
-  test('a namespace: in an order for kubectl apply, with a comment for what is missing', async () => {
+  test('prints a namespace in an order suitable for kubectl apply, with comments for omitted objects', async () => {
     for (const source of ['latest', file, 'live']) {
       const { code, out, err } = await call('get', source, '--namespace', 'shop', '--yaml');
       expect({ code, err }).toMatchObject({ code: 0 });
@@ -171,7 +171,7 @@ describe('several objects', () => {
     expect(everything.out).toContain('managedFields');
   });
 
-  test('one kind, in one namespace or in all', async () => {
+  test('selects one kind, in one namespace or in all', async () => {
     expect(parseAllDocuments((await call('get', 'latest', 'configmaps', '-n', 'shop', '--yaml')).out)).toHaveLength(1);
     expect((await call('keys', 'latest', 'pods', '-A')).out).toContain('/registry/pods/shop/web-1');
     expect((await call('keys', 'latest', '-n', 'shop', '--json')).out).toContain('"count": 7');
@@ -191,7 +191,7 @@ test.skipIf(samples.length === 0)(`objects of every kind come out as they were s
   for (const { data } of stored.values()) expect(out).toContain(yamlOf(data));
 });
 
-// The last test, because it changes the cluster.
+// This test must run last, because it changes the cluster.
 test('diff shows changed fields, and masks those of Secrets', async () => {
   await put('/registry/deployments/shop/web', { ...DEPLOYMENT, spec: { ...DEPLOYMENT.spec, replicas: 5 } });
   await put('/registry/secrets/shop/login', secretValue('shop', 'login', { password: 'changed-password' }));

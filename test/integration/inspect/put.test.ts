@@ -1,5 +1,5 @@
 // @programs etcd etcd-3.6
-/** Keys of a backup go back into real clusters, while others write and things fail. */
+/** Puts keys from a backup back into real clusters, with concurrent writers and failures. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -65,7 +65,7 @@ describe.each(minorsUnderTest())('keys put back into etcd %s', (minor) => {
     await cluster?.stop();
   });
 
-  test('250 keys come in three transactions, and a second look finds nothing to do', async () => {
+  test('250 keys are put in three transactions, and a second plan is empty', async () => {
     const directory = backupOf('/many/', 250);
     const before = (await cluster.members[0]!.status()).revision;
     expect(counts(await put(client, directory))).toEqual({ put: 250 });
@@ -74,7 +74,7 @@ describe.each(minorsUnderTest())('keys put back into etcd %s', (minor) => {
     expect(await plan(client, directory)).toMatchObject({ changes: [], same: 250 });
   });
 
-  test('a writer between showing and putting keeps what he wrote, and the others are put', async () => {
+  test('a write between the plan and the put is kept, and the other keys are put', async () => {
     const directory = backupOf('/raced/', 5);
     await cluster.etcdctl(['put', '/raced/00001', 'shown']);
     await cluster.etcdctl(['put', '/raced/00002', 'shown']);
@@ -91,7 +91,7 @@ describe.each(minorsUnderTest())('keys put back into etcd %s', (minor) => {
     expect(await get(cluster, '/raced/00003')).toBe('from the backup 3');
   });
 
-  test('a value of 1.4 MiB goes alone, bytes and all', async () => {
+  test('a 1.4 MiB value is put in its own transaction, and binary keys are preserved', async () => {
     const value = Buffer.alloc(1.4 * 1024 * 1024, 'x').toString();
     const directory = memoryDirectory([
       { key: '/large/1', main: 2, value: 'small' },
@@ -106,10 +106,10 @@ describe.each(minorsUnderTest())('keys put back into etcd %s', (minor) => {
     expect(await plan(client, directory)).toMatchObject({ changes: [], same: 3 });
   });
 
-  test('a value that this etcd never accepts is told, and the keys beside it are put', async () => {
+  test('a value that is too large for this etcd is reported, and the other keys are put', async () => {
     const directory = memoryDirectory([
       { key: '/limit/1', main: 2, value: 'small' },
-      // Refused by etcd itself, then by its gRPC server.
+      // The first value is rejected by etcd itself, the second by its gRPC server.
       { key: '/limit/2', main: 3, value: 'x'.repeat(1.7 * 1024 * 1024) },
       { key: '/limit/3', main: 4, value: 'x'.repeat(3 * 1024 * 1024) },
       { key: '/limit/4', main: 5, value: 'small' },
@@ -117,10 +117,10 @@ describe.each(minorsUnderTest())('keys put back into etcd %s', (minor) => {
     const executed = await put(client, directory);
     expect(executed.stopped).toBeUndefined();
     expect(executed.puts.map(({ outcome }) => outcome)).toEqual(['put', 'failed', 'failed', 'put']);
-    for (const { reason } of executed.puts.slice(1, 3)) expect(reason).toMatch(/^larger than this etcd accepts/);
+    for (const { reason } of executed.puts.slice(1, 3)) expect(reason).toMatch(/^exceeds etcd's request size limit/);
   });
 
-  test('what the backup bound to a lease is put without it, unless it is asked for and the lease lives', async () => {
+  test('a key is put without its lease, unless the lease is requested and has not expired', async () => {
     const granted = /lease ([0-9a-f]+) granted/.exec(await cluster.etcdctl(['lease', 'grant', '600']))![1]!;
     const lease = BigInt(`0x${granted}`);
     expect(await client.leaseLives(lease, signal)).toBe(true);
@@ -136,14 +136,14 @@ describe.each(minorsUnderTest())('keys put back into etcd %s', (minor) => {
     expect(counts(await executePut({ changes: withLease.changes, directory, live: client, signal }))).toEqual({ put: 1 });
     expect((await client.read([Buffer.from('/lease/live')], signal)).get('/lease/live')?.lease).toBe(lease);
 
-    // A live key keeps the lease that it hangs on, although the backup knows none.
+    // A live key keeps its current lease, although it has none in the backup.
     const other = memoryDirectory([{ key: '/lease/live', main: 2, value: 'other' }]);
     expect(counts(await put(client, other))).toEqual({ put: 1 });
     const kept = (await client.read([Buffer.from('/lease/live')], signal)).get('/lease/live');
     expect([String(kept?.value), kept?.lease]).toEqual(['other', lease]);
   });
 
-  test('asking whether keys may be written writes nothing', async () => {
+  test('the write permission probe writes nothing', async () => {
     const { revision } = await cluster.members[0]!.status();
     await client.probe([Buffer.from('/many/00001'), Buffer.from('/none')], signal);
     await client.probe([], signal);
@@ -152,7 +152,7 @@ describe.each(minorsUnderTest())('keys put back into etcd %s', (minor) => {
 });
 
 describe('a cluster that is full', () => {
-  test('is told by its alarm before anything is compared, and a database that fills up on the way ends the work with what was put', async () => {
+  test('is detected by its alarm before any comparison, and a database that fills up midway stops the put and reports what was written', async () => {
     await using cluster = await startCluster({ minor: '3.6', quotaBackendBytes: 4 * 1024 * 1024 });
     const client = new KeysClient(cluster.access());
     try {
@@ -169,7 +169,7 @@ describe('a cluster that is full', () => {
         code: 'refused',
         message: expect.stringContaining('NOSPACE') as string,
       });
-      // Writing is refused, reading goes on: what was said to be put is there, what was said to be left is not.
+      // Writes are rejected but reads still work, so check that exactly the keys reported as put exist.
       const there = await client.read(
         executed.puts.map(({ change }) => change.entry.key),
         signal,
@@ -182,7 +182,7 @@ describe('a cluster that is full', () => {
   });
 });
 
-test('keys are read under NOSPACE from releases that refuse even transactions that only read', async () => {
+test('keys are read under NOSPACE from releases that reject even read-only transactions', async () => {
   await using cluster = await startCluster({ minor: '3.4', proxies: true });
   await cluster.etcdctl(['put', '/a', 'one']);
   cluster
@@ -197,14 +197,14 @@ test('keys are read under NOSPACE from releases that refuse even transactions th
   }
 });
 
-describe('answers that do not come', () => {
+describe('missing responses', () => {
   let cluster: Cluster;
   beforeAll(async () => {
     cluster = await startCluster({ minor: '3.6' });
   });
   afterAll(() => cluster?.stop());
 
-  test('a lost answer is followed by a look: nothing is put twice, nothing newer is overwritten', async () => {
+  test('after a lost response, the keys are re-read, so nothing is put twice and nothing newer is overwritten', async () => {
     await using proxy = await startTcpProxy(cluster.members[0]!.endpoint);
     const client = new KeysClient(cluster.access({ endpoints: [proxy.endpoint], discover: false, requestTimeoutMs: 3_000 }));
     try {
@@ -219,7 +219,7 @@ describe('answers that do not come', () => {
         live: {
           read: (keys, own) => client.read(keys, own),
           put: async (puts, own) => {
-            // The transaction arrives, and the connection breaks before the first byte of its answer.
+            // The transaction arrives, and the connection breaks before the first byte of the response.
             if (outcomes.length === 0) void proxy.cutAfter(0);
             const result = await client.put(puts, own);
             outcomes.push(result.outcome);
@@ -235,7 +235,7 @@ describe('answers that do not come', () => {
     }
   });
 
-  test('a dead endpoint among the configured ones is sent nothing: the one transaction goes to whoever answers', async () => {
+  test('nothing is sent to an unreachable endpoint: the single transaction goes to a member that responds', async () => {
     const client = new KeysClient(
       cluster.access({ endpoints: ['http://127.0.0.1:1', cluster.members[0]!.endpoint], discover: false, requestTimeoutMs: 2_000 }),
     );
@@ -251,7 +251,7 @@ describe('answers that do not come', () => {
   });
 });
 
-describe('users that may not write', () => {
+describe('users without write permission', () => {
   let cluster: Cluster;
   beforeAll(async () => {
     cluster = await startCluster({ minor: '3.6', auth: true });
@@ -263,7 +263,7 @@ describe('users that may not write', () => {
   });
   afterAll(() => cluster?.stop());
 
-  test('are told before the first key is written', async () => {
+  test('get an error before the first key is written', async () => {
     const client = new KeysClient(cluster.access({ user: 'reader', password: () => 'secret' }));
     try {
       const { changes } = await plan(client, backupOf('/k/', 2));
@@ -285,7 +285,7 @@ describe('users that may not write', () => {
     }
   });
 
-  test('are told by the verb with exit code 1, with the password nowhere in sight', async () => {
+  test('get exit code 1 from the command, and the password is not shown', async () => {
     const folder = temporaryFolder('put-denied');
     try {
       await cluster.etcdctl(['put', '/k/00001', 'theirs']);
@@ -351,7 +351,7 @@ describe('get --put and --put-prefix', () => {
     return { code, stdout: output.printed.join('\n'), stderr: output.said.join('\n'), asked };
   }
 
-  test('shows what changes, asks, and puts only after a yes; a second time there is nothing to do', async () => {
+  test('shows the changes, prompts, and puts only after confirmation; a second run has nothing to do', async () => {
     await cluster.etcdctl(['put', '/app/a', 'spoilt']);
     await cluster.etcdctl(['del', '/app/b']);
     const words = ['get', id, '/app/', '--put-prefix'];
@@ -360,7 +360,7 @@ describe('get --put and --put-prefix', () => {
     expect(no.stderr).toMatch(/\/app\/a +changed +6 B +\d+ +3 B +\d+ +spoilt -> one/);
     expect(no.stderr).toMatch(/\/app\/b +added/);
     expect(no.stderr).not.toContain('\u001b');
-    expect(no.stderr).toMatch(/1\sto\sadd,\s1\sto\schange,\s1\sthe\ssame/);
+    expect(no.stderr).toMatch(/1\sto\sadd,\s1\sto\schange,\s1\sunchanged/);
     const dry = await warden([...words, '--dry-run']);
     expect([dry.code, dry.stdout.includes('spoilt -> one')]).toEqual([0, true]);
     const unconfirmed = await warden(words);
@@ -373,13 +373,13 @@ describe('get --put and --put-prefix', () => {
 
     const yes = await warden(words, true);
     expect(yes.code, yes.stderr).toBe(0);
-    expect(yes.stdout).toContain('2 of 2 put, 1 the same before');
+    expect(yes.stdout).toContain('2 of 2 put, 1 already identical');
     expect(await get(cluster, '/app/a')).toBe('one');
     expect(await get(cluster, '/app/b')).toBe('two\u001b[31m');
-    expect((await warden([...words, '--yes'])).stdout).toContain('nothing to put: all 3 keys are the same');
+    expect((await warden([...words, '--yes'])).stdout).toContain('nothing to put: all 3 keys are identical');
   });
 
-  test('one key alone, with the result in JSON', async () => {
+  test('puts a single key, with the result in JSON', async () => {
     await cluster.etcdctl(['del', '/app/', '--prefix']);
     const { code, stdout } = await warden(['get', id, '/app/a', '--put', '--yes', '--json']);
     expect(code).toBe(0);
@@ -397,7 +397,7 @@ describe('get --put and --put-prefix', () => {
     expect((await warden(['get', id, '/app/a', '--put', '--raw'])).code).toBe(2);
   });
 
-  test('a writer while somebody thinks about the question keeps what he wrote: exit code 3', async () => {
+  test('a write during the prompt is kept, and the exit code is 3', async () => {
     await cluster.etcdctl(['put', '/app/a', 'spoilt']);
     const output = recordedOutput();
     const ask = async (): Promise<boolean> => {
@@ -410,7 +410,7 @@ describe('get --put and --put-prefix', () => {
     expect(await get(cluster, '/app/a')).toBe('newer');
   });
 
-  test('keys of Kubernetes need --kubernetes, come with a warning, and are never shown', async () => {
+  test('Kubernetes keys need --kubernetes, cause a warning, and their values are never shown', async () => {
     await cluster.etcdctl(['put', '/registry/secrets/default/s', '{"kind":"Secret","data":{"p":"bmV3ZXI="}}']);
     const words = ['get', id, '/registry/secrets/default/s', '--put', '--yes'];
     const refused = await warden(words);
@@ -422,7 +422,7 @@ describe('get --put and --put-prefix', () => {
     expect(await get(cluster, '/registry/secrets/default/s')).toContain('aHVudGVy');
   });
 
-  test('another cluster than was backed up is refused unless it is meant', async () => {
+  test('a different cluster than the one that was backed up is refused without --accept-cluster', async () => {
     await using other = await startCluster({ minor: '3.6' });
     const words = ['get', id, '/app/a', '--put', '--yes', '--from', join(folder, 'backups'), '--endpoints', other.endpoints[0]!];
     const output = recordedOutput();
@@ -432,21 +432,21 @@ describe('get --put and --put-prefix', () => {
     expect(await get(other, '/app/a')).toBe('one');
   });
 
-  test('killed half way, the same command puts the rest', async () => {
+  test('after a kill midway, the same command puts the remaining keys', async () => {
     await cluster.etcdctl(['del', '/many/', '--prefix']);
     await using proxy = await startTcpProxy(cluster.members[0]!.endpoint);
     const words = ['get', id, '/many/', '--put-prefix', '--yes', '--from', join(folder, 'backups')];
     const running = startWarden([...words, '--endpoints', proxy.endpoint, '--no-discover']);
     const present = async (): Promise<number> =>
       Number(/"Count" : (\d+)/.exec(await cluster.etcdctl(['get', '/many/', '--prefix', '--count-only', '--write-out=fields']))?.[1] ?? 0);
-    // Slow enough that the second transaction has not been carried out when the first one is seen.
+    // The delay ensures that the second transaction has not been applied when the first one is observed.
     proxy.delay(100);
     const looking = new KeysClient(cluster.access());
     await until(async () => (await looking.read([Buffer.from('/many/00000000')], signal)).size > 0, 'nothing was put', { everyMs: 5 });
     running.kill('SIGKILL');
     looking.close();
     await running.done;
-    // What it had sent must not arrive after the count.
+    // Requests that are still in flight must not arrive after the count.
     proxy.reset();
     const left = 250 - (await present());
     expect(left).toBeGreaterThan(0);
@@ -456,7 +456,7 @@ describe('get --put and --put-prefix', () => {
     expect(await present()).toBe(250);
   });
 
-  test('refused while NOSPACE is armed; a dry run still shows what would change', async () => {
+  test('is refused while NOSPACE is active, but a dry run still shows what would change', async () => {
     await cluster.raiseAlarm('NOSPACE', cluster.members[0]!);
     const refused = await warden(['get', id, '/app/c', '--put', '--yes']);
     expect([refused.code, refused.stderr.includes('NOSPACE')]).toEqual([14, true]);

@@ -1,5 +1,5 @@
 // @programs etcd-3.6 helm ip kube-apiserver prometheus versitygw
-/** A real API server decides whether it accepts what the chart renders. */
+/** Checks that a real API server accepts what the chart renders. */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -41,7 +41,7 @@ const everything = {
   tolerations: [{ operator: 'Exists' }],
 };
 
-/** Sets of values, by their purpose. */
+/** Sets of chart values, by purpose. */
 const INSTALLATIONS: Readonly<Record<string, Readonly<Record<string, unknown>>>> = {
   ...Object.fromEntries(readdirSync(join(CHART, 'examples')).map((file) => [file, readExample(file)])),
   'cronjob with everything': {
@@ -85,7 +85,7 @@ beforeAll(() => {
 
 afterAll(() => removeFolder(folder));
 
-/** Several tests look at each installation. */
+/** Several tests use each installation, so it is rendered only once. */
 const rendered = new Map<string, ReturnType<typeof render>>();
 function renderOnce(name: string): ReturnType<typeof render> {
   if (!rendered.has(name)) rendered.set(name, render(INSTALLATIONS[name]!));
@@ -123,7 +123,7 @@ describe('the API server', () => {
     return server.kubectl(['apply', '--validate=strict', ...flags, '-f', '-'], { input: JSON.stringify(object) });
   }
 
-  test('gets everything from the command in docs/kubernetes.md', async () => {
+  test('receives all objects from the command in docs/kubernetes.md', async () => {
     const [command = ''] = /helm install (?:.*\\\n)*.*/.exec(readFileSync(join(ROOT, 'docs/kubernetes.md'), 'utf8')) ?? [];
     const [, ...words] = command.replaceAll('\\\n', ' ').split(/\s+/);
     await run(program('helm'), [...words, '--create-namespace'], { cwd: ROOT, env: server.env });
@@ -132,14 +132,14 @@ describe('the API server', () => {
     );
   });
 
-  /** The Helm that installs, and the one that upgrades. Each mode has one of them in every run. */
+  /** Each pair is the Helm version that installs and the one that upgrades. Every run tests one pair per mode. */
   const UPGRADES = [
     ['helm-3', 'helm'],
     ['helm', 'helm'],
     ['helm-3', 'helm-3'],
   ] as const;
 
-  // The values are those with which the old chart was rendered.
+  // These are the values that the old chart was rendered with.
   test.each([
     [
       'control-plane',
@@ -150,7 +150,7 @@ describe('the API server', () => {
     ['sidecar', 'statefulset/etcd', undefined, 1],
     ['deployment', 'deployment/backups-etcd-warden', { persistentVolumeClaim: { claimName: 'recorded' } }, 2],
   ])(
-    'upgrades a release of the first chart in place, and recorded changes get a lasting volume: %s',
+    'upgrades a release of the first chart in place, and the change log gets a persistent volume: %s',
     async (mode, object, volume, usual) => {
       const given = `mode=${mode},config.stores.offsite.type=s3,config.stores.offsite.bucket=b,config.clusters.main.endpoints={https://10.0.0.1:2379},config.clusters.main.changes.keep=7d`;
       const upgrade = async (before: 'helm' | 'helm-3', after: 'helm' | 'helm-3'): Promise<void> => {
@@ -207,7 +207,7 @@ describe('the API server', () => {
 });
 
 describe('the chart', () => {
-  test('has no fault that Helm finds', async () => {
+  test('passes helm lint', async () => {
     expect(await run(program('helm'), ['lint', '--strict', CHART])).toContain('0 chart(s) failed');
   });
 
@@ -216,7 +216,7 @@ describe('the chart', () => {
       expect(readFileSync(join(ROOT, path), 'utf8'), `\`node tools/kubernetes/chart.ts\` writes ${path}`).toBe(text);
   });
 
-  test('installs the release to which it belongs', () => {
+  test('installs the release that it belongs to', () => {
     const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { version: string };
     expect(parse(readFileSync(join(CHART, 'Chart.yaml'), 'utf8'))).toMatchObject({ version, appVersion: version });
   });
@@ -258,13 +258,13 @@ describe('the chart', () => {
     ['no cluster', { config: { stores } }, 'config.clusters is empty: set the members of etcd'],
     ['no endpoints', { config: { stores, clusters: { main: { member: 'follower' } } } }, 'config.clusters.main.endpoints is empty'],
     [
-      'a schedule that no CronJob has',
+      'a schedule that a CronJob cannot express',
       { config: { stores, clusters: { main: { ...clusters.main, backup: { schedule: 'off' } } } } },
       'config.clusters.main.backup.schedule is "off"',
     ],
-    ['metrics of a job', { monitoring, config: { stores, clusters } }, 'monitoring.serviceMonitor needs a daemon'],
+    ['metrics for a Job', { monitoring, config: { stores, clusters } }, 'monitoring.serviceMonitor needs a daemon'],
     [
-      'a policy for the network of the node',
+      'a network policy with the host network',
       { mode: 'control-plane', networkPolicy, config: { stores } },
       'networkPolicy.enabled does nothing in the mode control-plane',
     ],
@@ -284,16 +284,25 @@ describe('the chart', () => {
     }
   });
 
-  test.each(['cronjob', 'deployment', 'sidecar', 'control-plane'])('gives etcd-warden further variables in the mode %s', async (mode) => {
-    const { env, envFrom } = everything;
-    const credentials = { name: 'CREDENTIALS_DIRECTORY', value: '/own' };
-    const { manifests } = await render({ mode, env: [...env, credentials], envFrom, existingSecret: 'keys', config: { stores, clusters } });
-    const { containers } = manifests.flatMap((manifest) => podTemplateOf(manifest) ?? [])[0]!.spec;
-    // A value must be text, and no variable may come twice.
-    expect(containers.at(-1)).toMatchObject({ env: [env[0], { name: 'PORT', value: '3128' }, env[2], credentials], envFrom });
-  });
+  test.each(['cronjob', 'deployment', 'sidecar', 'control-plane'])(
+    'passes extra environment variables to etcd-warden in %s mode',
+    async (mode) => {
+      const { env, envFrom } = everything;
+      const credentials = { name: 'CREDENTIALS_DIRECTORY', value: '/own' };
+      const { manifests } = await render({
+        mode,
+        env: [...env, credentials],
+        envFrom,
+        existingSecret: 'keys',
+        config: { stores, clusters },
+      });
+      const { containers } = manifests.flatMap((manifest) => podTemplateOf(manifest) ?? [])[0]!.spec;
+      // Each value must be a string, and no environment variable may appear twice.
+      expect(containers.at(-1)).toMatchObject({ env: [env[0], { name: 'PORT', value: '3128' }, env[2], credentials], envFrom });
+    },
+  );
 
-  test('turns drills on with one value, unless a cluster turns them off', async () => {
+  test('enables drills with one value, unless a cluster disables them', async () => {
     const all = { on: clusters.main, off: { ...clusters.main, drill: { schedule: 'off' } } };
     const { manifests } = await render({ mode: 'deployment', drill, config: { stores, clusters: all } });
     const { clusters: made } = parse(manifests.find(({ kind }) => kind === 'ConfigMap')!.data!['config.yaml']!) as {
@@ -303,7 +312,7 @@ describe('the chart', () => {
     expect(made['off']!.drill).toMatchObject({ schedule: 'off' });
   });
 
-  test('mounts no folder of the node that holds the key of a CA', async () => {
+  test('mounts no node directory that contains a CA key', async () => {
     for (const platform of ['kubeadm', 'rke2', 'k3s']) {
       const { manifests } = await render({ mode: 'control-plane', controlPlane: { platform }, config: { stores } });
       const { volumes } = manifests.flatMap((manifest) => podTemplateOf(manifest) ?? [])[0]!.spec;
@@ -313,13 +322,13 @@ describe('the chart', () => {
     }
   });
 
-  test('takes no secret among its values, and does not repeat it', async () => {
+  test('rejects a secret in its values without printing it', async () => {
     const refused = render({ config: { clusters, stores: { offsite: { ...stores.offsite, secretAccessKey: 'hunter2' } } } });
     await expect(refused).rejects.toThrow(/^(?!.*hunter2).*additional properties 'secretAccessKey' not allowed/s);
   });
 });
 
-test('a Job is tried again only after failures that a retry can cure', async () => {
+test('a Job is retried only after failures that a retry can fix', async () => {
   const { manifests } = await renderOnce('cronjob.yaml');
   const job = manifests.find(({ kind }) => kind === 'CronJob')!.spec!['jobTemplate'];
   const final = ['usage', 'config-invalid', 'key-missing', 'verification-failed', 'refused'] as const;
@@ -332,7 +341,7 @@ test('a Job is tried again only after failures that a retry can cure', async () 
     expect(values).not.toContain(ERRORS[code].exit);
 });
 
-test('beside etcd, no probe, missing Secret or full volume of etcd-warden can make the pod unready', async () => {
+test('as a sidecar, no probe, missing Secret or full volume of etcd-warden can make the pod unready', async () => {
   const { manifests } = await renderOnce('sidecar.yaml');
   const { containers, volumes } = manifests.flatMap((manifest) => podTemplateOf(manifest) ?? [])[0]!.spec;
   const warden = containers.find(({ name }) => name === 'etcd-warden');
@@ -346,11 +355,11 @@ test('beside etcd, no probe, missing Secret or full volume of etcd-warden can ma
   ]);
 });
 
-test('the alerts on Jobs fire when backups fail, do not start, are suspended or deleted', async () => {
+test('the Job alerts fire when backups fail, do not start, are suspended or are deleted', async () => {
   const { manifests } = await render({ config: { clusters, stores }, monitoring: { prometheusRule: { enabled: true } } });
   writeFileSync(join(folder, 'rules.yaml'), JSON.stringify(manifests.find(({ kind }) => kind === 'PrometheusRule')!.spec));
   const labels = '{namespace="backups",cronjob="etcd-warden"}';
-  // In seconds, a sample each minute. The Job starts every hour.
+  // Values are in seconds, with one sample per minute. The Job starts every hour.
   const series = (started: string, succeeded: string, next: string, suspended = '0x400', created = '60x400'): object[] => [
     { series: `kube_cronjob_status_last_schedule_time${labels}`, values: started },
     { series: `kube_cronjob_status_last_successful_time${labels}`, values: succeeded },

@@ -1,5 +1,5 @@
 // @programs etcd-3.6 kube-apiserver
-/** A real API server of Kubernetes decides whether restored objects and restored clusters are right. */
+/** Checks restored objects and restored clusters against a real Kubernetes API server. */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -14,7 +14,7 @@ import { recordChanges } from '../../support/recorded-changes.ts';
 import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 
 const SHOP = '/api/v1/namespaces/shop';
-/** No controller runs that would let go of volumes and claims when they are deleted. */
+/** No controller is running that would release volumes and PVCs when they are deleted. */
 const FLAGS = ['--disable-admission-plugins=ServiceAccount,StorageObjectInUseProtection'];
 
 let folder: string;
@@ -68,9 +68,9 @@ async function read(...words: string[]): Promise<object> {
   return essence(JSON.parse(await server.kubectl(['get', ...words, '-o', 'json'])) as Shown);
 }
 
-/** Without what the API server itself sets in a new object. */
+/** Removes the fields that the API server sets in a new object. */
 function essence(shown: Shown): object {
-  // The selectors of jobs have the uid, too.
+  // Job selectors also contain the UID.
   const { metadata, status: _, ...object } = JSON.parse(JSON.stringify(shown).replaceAll(shown.metadata.uid, 'UID')) as Shown;
   const { 'kubectl.kubernetes.io/last-applied-configuration': _applied, ...annotations } = metadata.annotations ?? {};
   const { clusterIP: _address, clusterIPs: _addresses, ...spec } = object.spec ?? {};
@@ -79,7 +79,7 @@ function essence(shown: Shown): object {
 
 describe('one object', () => {
   test.each(['deployment/web', 'Ingress/web', 'cj/report', 'pv/disk-1', 'node/worker-1', 'clusterrole/shop:reader', 'disc/summer'])(
-    '%s comes back from a backup as it was, when it was deleted',
+    '%s is restored unchanged from a backup after it was deleted',
     async (name) => {
       const before = await read(name, '-n', 'shop');
       const { code, stdout, stderr } = await warden('get', 'latest', name, '-n', 'shop', '--yaml');
@@ -90,7 +90,7 @@ describe('one object', () => {
     },
   );
 
-  test('a Secret comes back only if secrets may be shown', async () => {
+  test('a Secret is restored only with --show-secrets', async () => {
     const before = await read('secret/login', '-n', 'shop');
     const refused = await warden('get', 'latest', 'secret/login', '-n', 'shop', '--yaml');
     expect(refused.code).not.toBe(0);
@@ -101,7 +101,7 @@ describe('one object', () => {
     expect(await read('secret/login', '-n', 'shop')).toEqual(before);
   });
 
-  test('a definition comes back, and then its objects', async () => {
+  test('a CRD is restored, and then its objects', async () => {
     const names = ['crd/discounts.shop.example.com', 'discount/summer'] as const;
     const before = [await read(names[0]), await read(names[1], '-n', 'shop')];
     const [definition, object] = await Promise.all(names.map((name) => warden('get', 'latest', name, '-n', 'shop', '--yaml')));
@@ -113,7 +113,7 @@ describe('one object', () => {
   });
 });
 
-test('a whole namespace comes back with one command', async () => {
+test('a whole namespace is restored with one command', async () => {
   const before = await readShop();
   expect(before).toHaveLength(15);
   const { code, stdout, stderr } = await warden('get', 'latest', '--namespace', 'shop', '--yaml', '--show-secrets');
@@ -124,7 +124,7 @@ test('a whole namespace comes back with one command', async () => {
   expect(await readShop()).toEqual(before);
 });
 
-/** Of the namespace, but for events. */
+/** The kinds in the namespace, except for events. */
 const KINDS = [
   'deployments,statefulsets,jobs,cronjobs,pods,services,ingresses,horizontalpodautoscalers,discounts',
   'poddisruptionbudgets,configmaps,secrets,persistentvolumeclaims,serviceaccounts,rolebindings',
@@ -135,11 +135,11 @@ async function readShop(): Promise<object[]> {
   return items.map(essence);
 }
 
-test('every kind that this API server stores is known by all its names', async () => {
+test('every kind that this API server stores is recognized by all its names', async () => {
   const lines = (await server.kubectl(['api-resources', '--verbs=create,get', '--no-headers', '-o', 'wide'])).trim().split('\n');
   const unknown = lines.flatMap((line) => {
     const words = line.split(/\s+/);
-    // Short names are missing in some lines.
+    // Some lines have no short names.
     const version = words.findIndex((word) => /^(.*\/)?v\d+((alpha|beta)\d+)?$/.test(word));
     const [plural = '', shortNames = ''] = words.slice(0, version);
     const group = words[version]!.includes('/') ? words[version]!.split('/')[0]! : '';
@@ -154,7 +154,7 @@ test('every kind that this API server stores is known by all its names', async (
   expect(unknown).toEqual([]);
 });
 
-describe('who writes so much: two clients with known writes', () => {
+describe('write attribution for two clients with known writes', () => {
   const BUSY = '/api/v1/namespaces/busy';
   interface Row {
     readonly kind: string;
@@ -197,17 +197,17 @@ describe('who writes so much: two clients with known writes', () => {
     }
   });
 
-  test('live keys have their sizes, and their writes since they were created', async () => {
+  test('live keys show their sizes and their writes since creation', async () => {
     const [filler, operator, ...others] = await rows();
     expect(filler).toMatchObject({ kind: 'configmaps', namespace: 'busy', writer: 'filler', keys: 3, writes: 15 });
     expect(filler!.bytes).toBeGreaterThan(9000);
     expect(operator).toMatchObject({ kind: 'deployments.apps', writer: 'operator', keys: 1, writes: 5 });
     expect(others).toEqual([expect.objectContaining({ kind: 'namespaces', writer: 'admin', writes: 1 })]);
     const refused = await warden('changes', '--summary', '--since', '1h');
-    expect(refused).toMatchObject({ code: 10, stderr: expect.stringMatching(/no changes of main are recorded[^]*changes\.keep/) });
+    expect(refused).toMatchObject({ code: 10, stderr: expect.stringMatching(/there is no change log for main[^]*changes\.keep/) });
   });
 
-  test('recorded changes also tell which writes changed nothing, and deletions', async () => {
+  test('the change log also shows deletions and writes that changed nothing', async () => {
     expect((await server.delete(`${BUSY}/configmaps/a`)).status).toBe(200);
     const { backups } = (await warden('list', '--json')).json<{ backups: { lineage: string }[] }>();
     const { key, body } = await recordChanges(cluster.access(), { cluster: 'main', from: before, lineage: backups[0]!.lineage });
@@ -224,14 +224,14 @@ describe('who writes so much: two clients with known writes', () => {
   });
 });
 
-test('when the whole cluster is restored, no client of the API server sees time go back', async () => {
+test('after a restore of the whole cluster, no API server client sees resource versions go backward', async () => {
   for (let index = 0; index < 20; index++) await create(`page-${index}`);
   const page = await server.get<ApiObject & { metadata: { continue: string } }>(`${SHOP}/configmaps?limit=5`);
   expect(page.body.metadata.continue).not.toBe('');
   const start = versionOf(page.body);
   await using watch = await server.watch(`${SHOP}/configmaps?watch=true&allowWatchBookmarks=true&resourceVersion=${start}`);
   await backUp();
-  // These are lost by the restore. Clients have seen them.
+  // The restore loses these objects, which clients have already seen.
   for (let index = 0; index < 20; index++) await create(`lost-${index}`);
   await until(() => watch.events.length >= 20, 'the watch does not show new objects');
   const newest = versionOf((await server.get<ApiObject>(`${SHOP}/configmaps`)).body);
@@ -243,7 +243,7 @@ test('when the whole cluster is restored, no client of the API server sees time 
   expect(restored.code, restored.stdout + restored.stderr).toBe(0);
   await member.restart();
 
-  // The API server has run all the time. It needs a moment to notice.
+  // The API server kept running during the restore, and needs a moment to notice it.
   await until(async () => (await server.get(`${SHOP}/configmaps/lost-0`)).status === 404, 'the API server still shows what was lost');
   await until(async () => {
     const { status, body } = await server.get<ApiObject>(`${SHOP}/configmaps`);
@@ -255,9 +255,9 @@ test('when the whole cluster is restored, no client of the API server sees time 
   else expect(next).toMatchObject({ status: 410, body: { reason: 'Expired' } });
   const created = await create('after');
   expect(versionOf(created)).toBeGreaterThan(newest);
-  // A client that was away lists anew.
+  // A client that was disconnected has to relist.
   await using late = await server.watch(`${SHOP}/configmaps?watch=true&resourceVersion=${newest}`);
-  await until(() => late.events.length > 0, 'the server does not answer a watch from before the restore');
+  await until(() => late.events.length > 0, 'the server does not respond to a watch from before the restore');
   expect(late.events[0]).toMatchObject({ type: 'ERROR', object: { code: 410 } });
   await until(
     () => watch.ended() || watch.events.some(({ object }) => object.metadata.name === 'after'),

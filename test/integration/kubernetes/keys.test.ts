@@ -1,5 +1,5 @@
 // @programs age etcd-3.6 kube-apiserver
-/** A real API server encrypts Secrets. Each backup must tell which keys they need, and which one is missing. */
+/** A real API server encrypts Secrets. Each backup must report which encryption keys they need, and which key is missing. */
 import { generateKeyPairSync } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,7 +15,7 @@ import { run } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
 import { removeFolder, temporaryFolder } from '../../support/watchdog.ts';
 
-/** Each rotation starts an API server, so `npm test` has one provider. */
+/** Each rotation starts an API server, so `npm test` covers only one provider. */
 const PROVIDERS = variants(['aescbc'], ['aesgcm', 'secretbox']);
 
 const SECRET = Buffer.from('content of a secret').toString('base64');
@@ -33,7 +33,7 @@ afterAll(async () => {
   removeFolder(folder);
 });
 
-/** A machine of a new control plane, and etcd-warden on it. The shared etcd begins without objects. */
+/** Sets up the host of a new control plane, with etcd-warden. The shared etcd is emptied first. */
 async function controlPlane(name: string) {
   await cluster.etcdctl(['del', '--prefix', '/']);
   const machine = join(folder, name, 'etc/kubernetes');
@@ -72,7 +72,7 @@ async function writeSecrets(server: Apiserver, prefix: string, count: number): P
   for (const { status, body } of await Promise.all(answers)) expect(status, JSON.stringify(body)).toBe(201);
 }
 
-/** What the controllers of a control plane publish, and the files of which it is made. No controller runs here. */
+/** Creates what the control plane controllers would publish, and the files that it derives from. No controller runs here. */
 async function publish(server: Apiserver, machine: string): Promise<void> {
   const own = (name: string): string => readFileSync(join(server.env['HOME']!, name), 'utf8');
   const space = '/api/v1/namespaces/default';
@@ -95,7 +95,7 @@ async function publish(server: Apiserver, machine: string): Promise<void> {
 }
 
 describe.each(PROVIDERS)('%s', (kind) => {
-  test('after two rotations, a key that is still needed and was dropped is named, until it is back', async () => {
+  test('after two rotations, a dropped key that is still needed is reported until it is added back', async () => {
     const it = await controlPlane(kind);
     const [first, second, third] = ['one', 'two', 'three'].map((name) => testKey(kind, name)) as [TestKey, TestKey, TestKey];
     const configure = (...keys: TestKey[]): void => it.configure(configurationText([{ resources: ['secrets'], keys }]));
@@ -133,12 +133,12 @@ describe.each(PROVIDERS)('%s', (kind) => {
     const missing = `12 secrets need the ${kind} key one, which ${it.path} does not have for them`;
     const dropped = await it.backedUp();
     expect(dropped.said).toContain(missing);
-    expect(dropped.said).toContain('pki/sa.key is stored with the backup, but another key has signed the tokens');
+    expect(dropped.said).toContain("pki/sa.key is stored with the backup, but a different key signed the cluster's service account tokens");
     const doctor = await it.warden('doctor');
     expect(doctor.code).toBe(15);
     expect(doctor.stdout).toContain(missing);
     expect(doctor.stdout).toContain(`export ${whole.manifest.id} --files`);
-    const problem = 'a restored API server could not read all data';
+    const problem = 'a restored API server would be unable to read some data';
     expect((await it.warden('status')).stdout).toContain(problem);
 
     configure(third, second, first);
@@ -160,7 +160,7 @@ describe.each(PROVIDERS)('%s', (kind) => {
   });
 });
 
-test.runIf(isEveryVariantTested())('a KMS is named with its key, because only it can decrypt', async () => {
+test.runIf(isEveryVariantTested())('a KMS plugin is reported with its key, because only the plugin can decrypt', async () => {
   const it = await controlPlane('kms');
   await using plugin = await startKmsPlugin(join(folder, 'kms.sock'), 'keys/7');
   const kms = { apiVersion: 'v2', name: 'vault', endpoint: plugin.endpoint };
@@ -172,6 +172,6 @@ test.runIf(isEveryVariantTested())('a KMS is named with its key, because only it
   expect(manifest.kubernetes?.keys).toMatchObject([{ provider: 'kms v2', key: 'vault', keyId: 'keys/7' }]);
   expect(manifest.kubernetes?.keys?.[0]).not.toHaveProperty('tried');
   const drill = await it.warden('drill', '--shared-disk', '--etcd', program('etcd', '3.6'));
-  expect(drill.stdout).toContain('Keys of the API server that the data needs:\n- ');
+  expect(drill.stdout).toContain('API server keys that the data needs:\n- ');
   expect(said).toContain('the KMS v2 plugin vault with its key keys/7, which was not tried');
 });
