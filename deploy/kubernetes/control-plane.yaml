@@ -1,4 +1,4 @@
-# A daemon on each control-plane node of kubeadm, for the etcd of Kubernetes itself. One of them works, the others stand by.
+# A daemon on each kubeadm control-plane node, for the Kubernetes cluster's own etcd. One daemon is active, and the others stand by.
 #
 # Before you apply this file, build the image (docker build .), set the bucket, and create a Secret:
 #   kubectl create secret generic etcd-warden --from-file=s3-access-key-id --from-file=s3-secret-access-key
@@ -53,7 +53,7 @@ metadata:
     app.kubernetes.io/name: etcd-warden
     app.kubernetes.io/instance: etcd-warden
 spec:
-  # The daemons elect one of them in etcd. It takes the backups, and the others stand by.
+  # The daemons use leader election in etcd. The active daemon takes the backups, and the others stand by.
   selector:
     matchLabels:
       app.kubernetes.io/name: etcd-warden
@@ -64,7 +64,7 @@ spec:
         app.kubernetes.io/instance: etcd-warden
         app.kubernetes.io/name: etcd-warden
       annotations:
-        # New pods for a new configuration.
+        # A configuration change triggers a rollout.
         checksum/config: 6d55cf2a21335d9964633a09ded6930e5a38e6d9057fd57c3f5da61e437e5851
     spec:
       # etcd-warden does not use the Kubernetes API.
@@ -95,11 +95,11 @@ spec:
           args: [run, --config=/etc/etcd-warden/config.yaml]
           terminationMessagePolicy: FallbackToLogsOnError
           env:
-            # Secrets are found here by their names (docs/configuration.md#secrets).
+            # etcd-warden looks up secrets here by name (docs/configuration.md#secrets).
             - { name: CREDENTIALS_DIRECTORY, value: /etc/secrets }
           ports:
             - { name: warden, containerPort: 9378 }
-          # Not /readyz: an old backup must alert a person, but must not stop a rollout.
+          # /readyz is not probed: an old backup must alert an operator, but must not block a rollout.
           livenessProbe:
             httpGet: { path: /healthz, port: warden, host: 127.0.0.1 }
             initialDelaySeconds: 10
@@ -131,15 +131,15 @@ spec:
           configMap: { name: etcd-warden }
         - name: secrets
           secret: { secretName: etcd-warden, defaultMode: 0440 }
-        # Compressed snapshots wait here for slow uploads: usually a fifth of the database, at worst all of it.
+        # Compressed snapshots wait here for slow uploads: usually a fifth of the database size, at worst its full size.
         - name: state
           emptyDir: { sizeLimit: 8Gi }
-        # With `changes.keep`, recorded changes wait here until the stores have them.
+        # With `changes.keep`, the change log is kept here until it is uploaded.
         - name: changes
           hostPath: { path: "/var/lib/etcd-warden-kubernetes", type: DirectoryOrCreate }
         - name: tmp
           emptyDir: { sizeLimit: 64Mi }
-        # Single files, because the folder also holds the key of the CA.
+        # Individual files are mounted, because the directory also contains the CA key.
         - name: ca-crt
           hostPath: { path: /etc/kubernetes/pki/etcd/ca.crt, type: File }
         - name: healthcheck-client-crt

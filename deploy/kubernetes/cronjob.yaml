@@ -1,4 +1,4 @@
-# One backup every hour, as a Job. Its pod runs under the pod security standard *restricted*.
+# One backup every hour, as a Job. Its pod meets the *restricted* Pod Security Standard.
 #
 # Before you apply this file, build the image (docker build .), set the endpoints and the bucket, and create two Secrets:
 #   kubectl create secret generic etcd-client-tls --from-file=ca.crt --from-file=tls.crt --from-file=tls.key
@@ -53,7 +53,7 @@ metadata:
 spec:
   schedule: "17 * * * *"
   timeZone: UTC
-  # Never two backups at a time.
+  # Backups must never run concurrently.
   concurrencyPolicy: Forbid
   startingDeadlineSeconds: 1800
   successfulJobsHistoryLimit: 3
@@ -64,10 +64,10 @@ spec:
       activeDeadlineSeconds: 5400
       podFailurePolicy:
         rules:
-          # A drained node or an eviction does not use up an attempt.
+          # A drained node or an eviction does not count as an attempt.
           - action: Ignore
             onPodConditions: [{ type: DisruptionTarget, status: 'True' }]
-          # Wrong configuration, missing key, suspect backup, refusal: a person must act, and a retry could hide the reason.
+          # An invalid configuration, a missing key, a suspect backup or a refusal needs an operator, and a retry could hide the cause.
           - action: FailJob
             onExitCodes: { containerName: backup, operator: In, values: [2, 12, 13, 14] }
       template:
@@ -80,7 +80,7 @@ spec:
           # etcd-warden does not use the Kubernetes API.
           automountServiceAccountToken: false
           enableServiceLinks: false
-          # Time to abort an upload. If the pod is killed earlier, the next run removes the remains.
+          # This allows time to abort an upload. If the pod is killed earlier, the next run removes the leftovers.
           terminationGracePeriodSeconds: 60
           securityContext:
             runAsNonRoot: true
@@ -99,16 +99,16 @@ spec:
                 - --cluster=main
                 - --config=/etc/etcd-warden/config.yaml
                 - --termination-message=/dev/termination-log
-              # For a failure before the backup begins.
+              # This covers failures before the backup starts.
               terminationMessagePolicy: FallbackToLogsOnError
               env:
-                # Secrets are found here by their names (docs/configuration.md#secrets).
+                # etcd-warden looks up secrets here by name (docs/configuration.md#secrets).
                 - { name: CREDENTIALS_DIRECTORY, value: /etc/secrets }
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
                 capabilities: { drop: [ALL] }
-              # A backup needs at most 200 MiB, whatever the size of the database.
+              # A backup needs at most 200 MiB, regardless of the database size.
               resources:
                 limits:
                   memory: 512Mi
@@ -128,7 +128,7 @@ spec:
               secret: { secretName: etcd-warden, defaultMode: 0440 }
             - name: etcd-tls
               secret: { secretName: etcd-client-tls, defaultMode: 0440 }
-            # Compressed snapshots wait here for slow uploads: usually a fifth of the database, at worst all of it.
+            # Compressed snapshots wait here for slow uploads: usually a fifth of the database size, at worst its full size.
             - name: state
               emptyDir: { sizeLimit: 8Gi }
             - name: tmp

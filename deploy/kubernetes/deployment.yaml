@@ -1,4 +1,4 @@
-# Two daemons for an etcd outside of Kubernetes. One of them works, the other stands by.
+# Two daemons for an etcd outside Kubernetes. One daemon is active, and the other stands by.
 #
 # Before you apply this file, build the image (docker build .), set the endpoints and the bucket, and create two Secrets:
 #   kubectl create secret generic etcd-client-tls --from-file=ca.crt --from-file=tls.crt --from-file=tls.key
@@ -53,7 +53,7 @@ metadata:
     app.kubernetes.io/name: etcd-warden
     app.kubernetes.io/instance: etcd-warden
 spec:
-  # The daemons elect one of them in etcd. It takes the backups, and the others stand by.
+  # The daemons use leader election in etcd. The active daemon takes the backups, and the others stand by.
   replicas: 2
   selector:
     matchLabels:
@@ -65,7 +65,7 @@ spec:
         app.kubernetes.io/instance: etcd-warden
         app.kubernetes.io/name: etcd-warden
       annotations:
-        # New pods for a new configuration.
+        # A configuration change triggers a rollout.
         checksum/config: 62b96f354eb0596a2bda676ec1aa10aaa12e2afb3667593ee4a127de51da87ab
     spec:
       # etcd-warden does not use the Kubernetes API.
@@ -86,11 +86,11 @@ spec:
           args: [run, --config=/etc/etcd-warden/config.yaml]
           terminationMessagePolicy: FallbackToLogsOnError
           env:
-            # Secrets are found here by their names (docs/configuration.md#secrets).
+            # etcd-warden looks up secrets here by name (docs/configuration.md#secrets).
             - { name: CREDENTIALS_DIRECTORY, value: /etc/secrets }
           ports:
             - { name: warden, containerPort: 9378 }
-          # Not /readyz: an old backup must alert a person, but must not stop a rollout.
+          # /readyz is not probed: an old backup must alert an operator, but must not block a rollout.
           livenessProbe:
             httpGet: { path: /healthz, port: warden }
             initialDelaySeconds: 10
@@ -122,10 +122,10 @@ spec:
           secret: { secretName: etcd-warden, defaultMode: 0440 }
         - name: etcd-tls
           secret: { secretName: etcd-client-tls, defaultMode: 0440 }
-        # Compressed snapshots wait here for slow uploads: usually a fifth of the database, at worst all of it.
+        # Compressed snapshots wait here for slow uploads: usually a fifth of the database size, at worst its full size.
         - name: state
           emptyDir: { sizeLimit: 8Gi }
-        # With `changes.keep`, recorded changes wait here until the stores have them.
+        # With `changes.keep`, the change log is kept here until it is uploaded.
         - name: changes
           emptyDir: {}
         - name: tmp

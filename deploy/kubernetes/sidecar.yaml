@@ -1,4 +1,4 @@
-# An etcd cluster of three members with a daemon beside each. One of the daemons works, the others stand by.
+# A three-member etcd cluster with a daemon in each pod. One daemon is active, and the others stand by.
 #
 # Before you apply this file, build the image (docker build .), set the bucket, and create a Secret:
 #   kubectl create secret generic etcd-warden --from-file=s3-access-key-id --from-file=s3-secret-access-key
@@ -52,7 +52,7 @@ metadata:
     app.kubernetes.io/component: members
 spec:
   clusterIP: None
-  # Members find each other before they are ready.
+  # Members must find each other before they are ready.
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: etcd
@@ -135,8 +135,7 @@ spec:
               memory: 512Mi
           volumeMounts:
             - { name: data, mountPath: /var/lib/etcd }
-        # This container must never make the pod of etcd unready. So it has no probes, and its first process starts the daemon again
-        # instead of ending.
+        # This container must never make the etcd pod unready. It has no probes, and its PID 1 restarts the daemon instead of exiting.
         - name: etcd-warden
           image: etcd-warden:0.1.0
           imagePullPolicy: IfNotPresent
@@ -208,7 +207,7 @@ spec:
             - run
             - --config=/etc/etcd-warden/config.yaml
           env:
-            # Secrets are found here by their names (docs/configuration.md#secrets).
+            # etcd-warden looks up secrets here by name (docs/configuration.md#secrets).
             - { name: CREDENTIALS_DIRECTORY, value: /etc/secrets }
           ports:
             - { name: warden, containerPort: 9378 }
@@ -234,7 +233,7 @@ spec:
           configMap: { name: etcd-warden, optional: true }
         - name: secrets
           secret: { secretName: etcd-warden, defaultMode: 0440, optional: true }
-        # Compressed snapshots wait here for slow uploads: usually a fifth of the database, at worst all of it.
+        # Compressed snapshots wait here for slow uploads: usually a fifth of the database size, at worst its full size.
         - name: state
           emptyDir: {}
         - name: tmp
