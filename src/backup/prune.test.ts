@@ -56,7 +56,7 @@ describe('pruning after a backup', () => {
     seedCheck([stores[1]!], { id: old, kind: 'hold', time: '2026-11-22T11:00:00.000Z' });
     const result = await prune();
     expect(outcomes(result)).toEqual(['kept', 'kept', 'kept', 'kept']);
-    expect(result.lines[0]).toMatchObject({ id: old, action: 'keep', reasons: ['held since this command began'] });
+    expect(result.lines[0]).toMatchObject({ id: old, action: 'keep', reasons: ['held since this command started'] });
   });
 
   test('removes a backup whose hold was released', async () => {

@@ -77,7 +77,7 @@ describe('a store that must not be touched', () => {
     const marked = withoutHanging(stores, 'backup', { hung: [{ store: 'a', path: '/a', pid: 7, sinceMs }], givenUp: [] });
     const [store] = await openStores({ ...config, stores: marked }, ['a'], silentLogger);
     const { signal } = new AbortController();
-    const refusal = { code: 'store-unavailable', message: 'the disk of /a has not answered since 2026-11-22T12:00:00.000Z' };
+    const refusal = { code: 'store-unavailable', message: 'the disk of /a has not responded since 2026-11-22T12:00:00.000Z' };
     await expect(store!.check(1, { signal })).rejects.toMatchObject(refusal);
     await expect(store!.put('k', Buffer.alloc(0), { signal })).rejects.toMatchObject(refusal);
     await expect(Array.fromAsync(store!.list('', { signal }))).rejects.toMatchObject(refusal);

@@ -504,7 +504,7 @@ describe('the results', () => {
     await end(refused('member-down'));
     await pass(10);
     await end(refused('member-lagging'));
-    const said = lines.filter(({ level, message }) => level === 'warn' && message === 'maintenance is refused');
+    const said = lines.filter(({ level, message }) => level === 'warn' && message === 'maintenance refused');
     expect(said).toMatchObject([
       { fields: { refusals: [{ rule: 'member-down' }] } },
       { fields: { refusals: [{ rule: 'member-lagging' }] } },

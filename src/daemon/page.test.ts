@@ -81,7 +81,7 @@ describe('the status page model', () => {
   test('is not red before the stores were listed', () => {
     const starting = clusterStatus(undefined, { survey: undefined });
     expect(model([starting]).clusters[0]).toMatchObject({ listing: true, verdict: 'unknown', findings: [] });
-    expect(glanceAt(model([starting]))).toMatchObject({ verdict: 'unknown', headline: 'Looking for backups' });
+    expect(glanceAt(model([starting]))).toMatchObject({ verdict: 'unknown', headline: 'Listing backups' });
     expect(glanceAt(model([clusterStatus(undefined)]))).toMatchObject({ verdict: 'bad', headline: 'prod is not protected' });
   });
 
@@ -97,7 +97,7 @@ describe('the status page model', () => {
       untilMs: Date.parse('2026-11-22T11:59:00Z'),
     });
     expect(renderPage(model([clusterStatus(NOW, { survey: surveyResult(NOW, { window }) })])).replaceAll(/<[^>]+>/g, '')).toContain(
-      'Any momentsince 2026-11-22 09:00 UTC',
+      'Point-in-time recoverysince 2026-11-22 09:00 UTC',
     );
   });
 

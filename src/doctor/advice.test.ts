@@ -198,7 +198,7 @@ test('a learner is promoted first, because no member is replaced while another i
   expect(told({ view: sightOf(members, { strays: [stray] }) }).map((step) => step.split('\n')[0])).toEqual([
     'promote m4 to voter',
     '! remove m4, if it should not become a voter',
-    '! replace m3 as soon as no other member is joining: m4 is a learner that is not promoted yet @ m3 (10.0.0.3)',
+    '! replace m3 as soon as no other member is joining: m4 is a learner that has not been promoted yet @ m3 (10.0.0.3)',
   ]);
 });
 

@@ -100,7 +100,7 @@ describe('without the lock', () => {
     await lock.take(signal);
     await lock.confirm(signal);
     expect(lock.missing).toBe('because of no-space');
-    expect(warnings).toEqual(['continuing without the lock of the cluster']);
+    expect(warnings).toEqual(['continuing without the cluster lock']);
   });
 
   test('a refusal says what to do', async () => {

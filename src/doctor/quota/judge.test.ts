@@ -167,7 +167,7 @@ describe('NOSPACE', () => {
     const without = first(facts(1, 1, { state: fullCluster(3, { each: down }) }));
     expect(without.before).toMatchObject([{ words: ['defrag', '--all', '--yes', '--degraded', '--no-coordinate'] }]);
     const apart = first(facts(1, 1, { state: fullCluster(3, { disagreement: { members: ['m1'], reason: 'proved' } }) }));
-    expect(apart.remedy).toMatch(/^m1 have different data: proved: find the wrong member/);
+    expect(apart.remedy).toMatch(/^m1 has different data: proved: find and replace the corrupt member/);
   });
 
   test('with too much live data is cleared after the quota is raised', () => {

@@ -44,9 +44,13 @@ function disagreement({ state, members }: View): Check {
     return checkOf('members-disagree', 'unchecked', 'no backups were read, so it is unknown whether the members have the same data');
   if (state.disagreement === undefined) return passed('members-disagree', 'no proof found members with different data');
   const names = state.disagreement.members.map((each) => members.find(({ id, name }) => id === each || name === each)?.name ?? each).sort();
-  return refused('members-disagree', `${names.join(', ')} have different data: ${state.disagreement.reason}`, {
-    hint: 'find and replace the corrupt member; see docs/maintenance.md for the steps',
-  });
+  return refused(
+    'members-disagree',
+    `${names.join(', ')} ${names.length === 1 ? 'has' : 'have'} different data: ${state.disagreement.reason}`,
+    {
+      hint: 'find and replace the corrupt member; see docs/maintenance.md for the steps',
+    },
+  );
 }
 
 function lockElsewhere({ state: { lock } }: View): Check {

@@ -203,7 +203,7 @@ describe('the SELinux label', () => {
     const failing = fakeChcon('echo chcon: permission denied >&2; exit 1');
     await expect(labelLike('/old', '/new', { signal, hint: '' }, failing)).rejects.toMatchObject({
       code: 'refused',
-      message: '/new cannot have the SELinux label of /old: chcon: permission denied',
+      message: 'cannot give /new the SELinux label of /old: chcon: permission denied',
     });
   });
 

@@ -94,7 +94,7 @@ describe('the error for an incomplete manifest names what is missing', () => {
   test.each([
     [
       [urls, '--data-dir=/var/run/etcd/a'],
-      /tell the name of kv-0: it depends on --name, which the pod does not set/,
+      /determine the name of kv-0 from the manifest: it depends on --name, which the pod does not set/,
       /--initial-cluster kv-0=http:\/\/kv-0\.kv:2380,/,
     ],
     [
@@ -104,7 +104,7 @@ describe('the error for an incomplete manifest names what is missing', () => {
     ],
     [
       [name, urls, '--data-dir=$(PLACE)'],
-      /data-dir of kv-0: it depends on the variable PLACE, which comes from the ConfigMap settings/,
+      /data-dir of kv-0 from the manifest: it depends on the environment variable PLACE, which comes from the ConfigMap settings/,
       /--data-dir PATH/,
     ],
     [
@@ -127,10 +127,10 @@ describe('the error for an incomplete manifest names what is missing', () => {
   });
 
   test('a manifest with no etcd StatefulSet, or with two, is refused', () => {
-    expect(() => podsIn('kind: Deployment\nmetadata: { name: a }')).toThrow('the manifest has no StatefulSet, but Deployment');
+    expect(() => podsIn('kind: Deployment\nmetadata: { name: a }')).toThrow('the manifest contains no StatefulSet, only Deployment');
     expect(() => podsIn(ownManifest('').replaceAll('etcd', 'redis'))).toThrow('no container of the StatefulSet kv runs etcd');
     expect(() => podsIn(`${sidecarManifest()}---\n${bitnamiManifest()}`)).toThrow(
-      'several StatefulSets of the manifest run etcd: etcd, db',
+      'several StatefulSets in the manifest run etcd: etcd, db',
     );
   });
 });
